@@ -7,7 +7,7 @@
 /* The arrays are indexed like state->participants.list. */
 struct plan {
     const struct state *state;
-    const struct repairs *repairs;
+    struct repairs *repairs;
     uint64_t now_ms;
     uint32_t into[NODES_MAX], out_of[NODES_MAX]; /* running clones */
     bool alive[NODES_MAX], reachable[NODES_MAX], slow[NODES_MAX];
@@ -156,12 +156,15 @@ static bool source_appeared(const struct replica *replica, const struct repair *
 }
 
 /* Loads would leave a replica on a slow node behind again. So it only follows them, in rounds that
- * need no command and that its node's tablets begin together. */
+ * need no command and that its node's tablets begin together. These rounds never stop, so each replica
+ * gets one per turn, or the first ones would keep the slots. */
 static enum repair_action follow_loads(const struct plan *p, const struct tablet *tablet,
-                                       const struct repair *repair)
+                                       const struct repair *repair, const struct repair_turn *turn)
 {
     if (repair->done && !repair->resumed && repair->bound >= tablet_last_touched(tablet))
         return p->now_ms - repair->advanced_ms >= REPAIR_QUIET_MS ? REPAIR_CATCH_UP : 0;
+    if (repair->round_began_ms > turn->began_ms)
+        return 0;
     return p->now_ms / REPAIR_SLOW_PERIOD_MS > repair->round_began_ms / REPAIR_SLOW_PERIOD_MS
                ? REPAIR_START
                : 0;
@@ -189,7 +192,7 @@ static enum repair_action next_action(const struct plan *p, const struct repair_
     if (replica->catching_up)
         return REPAIR_START;
     if (slow && !step->urgent && step->trusted)
-        return follow_loads(p, step->tablet, repair);
+        return follow_loads(p, step->tablet, repair, &p->repairs->turns[index_of(p, step->node)]);
     return repair->done && !repair->resumed &&
                    is_nearly_caught_up(step->tablet, repair, step->urgent)
                ? REPAIR_CATCH_UP
@@ -205,8 +208,12 @@ static void plan_replica(struct plan *p, const struct tablet *tablet, const stru
         p->state->feature_level >= 3 ? REPAIR_CLONES_PER_NODE : REPAIR_CLONES_PER_OLD_NODE;
     const int into = index_of(p, replica->node);
 
-    if (into < 0 || !p->alive[into] || p->count == REPAIR_STEPS_MAX)
+    if (into < 0 || !p->alive[into])
         return;
+    if (p->count == REPAIR_STEPS_MAX) {
+        p->repairs->turns[into].has_waiting = true;
+        return;
+    }
     if (repair == NULL)
         repair = &none;
     struct repair_step step = {.tablet = tablet,
@@ -219,9 +226,12 @@ static void plan_replica(struct plan *p, const struct tablet *tablet, const stru
         /* Without a source, let the replica verify itself: it may already be complete. */
         if (step.source == 0 && (!step.trusted || tablet->chain_known))
             step.source = replica->node;
-        if (step.source == 0 ||
-            p->into[into] >= (step.urgent || replica->catching_up ? 2 : 1) * slots)
+        if (step.source == 0)
             return;
+        if (p->into[into] >= (step.urgent || replica->catching_up ? 2 : 1) * slots) {
+            p->repairs->turns[into].has_waiting = true;
+            return;
+        }
         add_load(p, replica->node, step.source);
     }
     if (step.action != 0)
@@ -250,6 +260,18 @@ static tablet_id search(struct plan *p, bool without_quorum)
         }
     }
     return tablet != NULL ? tablet->id : 0;
+}
+
+/* Call it when the cursor has passed all lagging tablets. */
+static void advance_turns(struct plan *p)
+{
+    for (uint32_t i = 0; i < p->state->participants.count; i++) {
+        struct repair_turn *turn = &p->repairs->turns[i];
+
+        if (!turn->has_waiting)
+            turn->began_ms = p->now_ms;
+        turn->has_waiting = false;
+    }
 }
 
 uint32_t repair_plan(const struct state *state, const struct health *health,
@@ -282,5 +304,7 @@ uint32_t repair_plan(const struct state *state, const struct health *health,
         plan_replica(&p, tablet, &tablet->replicas[tablet_slot(tablet, (node_id)r->key.node)], r);
     }
     repairs->cursor = search(&p, false);
+    if (repairs->cursor == 0)
+        advance_turns(&p);
     return p.count;
 }

@@ -69,6 +69,11 @@ struct repairs {
     /* Those that every plan visits: they have a round or a call, or have just ended one. */
     struct repair *working;
     tablet_id cursor; /* the lagging tablet at which the next plan searches; 0: the first */
+    /* Replicas that follow loads take turns at their node's clone slots. By index of participant. */
+    struct repair_turn {
+        uint64_t began_ms; /* a replica whose round began later waits for the next turn */
+        bool has_waiting;  /* a replica was passed over since the cursor was last at the start */
+    } turns[NODES_MAX];
     /* Until when a target avoids a source that it could not reach; by index of participant. */
     uint64_t avoid_until_ms[NODES_MAX][NODES_MAX];
 };
@@ -96,7 +101,7 @@ bool repair_is_obsolete(const struct state *state, const struct repair *repair);
 void repair_set_expected(const struct tablet *tablet, const struct replica *replica,
                          struct msg_clone *message);
 /* Fills in up to REPAIR_STEPS_MAX steps and returns their count. Skips nodes that are down. Changes
- * only the cursor.
+ * only the cursor and the turns.
  *
  * A tablet can have no healthy replica and yet have lost nothing: transactions may have been
  * precommitted on different majorities, so that each replica misses one. The replicas then clone

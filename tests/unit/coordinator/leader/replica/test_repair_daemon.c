@@ -402,6 +402,95 @@ static void test_slow_replica_heals_when_loads_end(void **state)
     assert_heals_without_round(f);
 }
 
+/* Holds the responses to batches. Each round gains one version. */
+struct slow_node {
+    struct network base;
+    tablet_id tablets[BUCKETS];
+    unsigned rounds[BUCKETS];
+    unsigned count;
+    struct {
+        struct msg_clone_batch_reply reply;
+        rpc_done *done;
+        void *data;
+    } calls[CALLS_MAX];
+};
+
+static void clone_batch(struct network *base, struct network_node to, uint16_t type,
+                        struct buf *header, uint64_t timeout_ms, rpc_done *done, void *data)
+{
+    struct slow_node *node = (struct slow_node *)base;
+    struct msg_clone_batch batch;
+
+    TG_CHECK(type == MSG_CLONE_BATCH && msg_clone_batch_decode(buf_slice(header), &batch) == 0);
+    TG_CHECK(node->count < CALLS_MAX && to.id == 2 && timeout_ms > 0);
+    struct msg_clone_reply *replies = tg_must_calloc(batch.count, sizeof *replies);
+    for (uint32_t i = 0; i < batch.count; i++) {
+        unsigned bucket = 0;
+
+        while (node->tablets[bucket] != batch.clones[i].tablet)
+            bucket++;
+        replies[i] = (struct msg_clone_reply){.state = CLONE_DONE, .bound = ++node->rounds[bucket]};
+    }
+    node->calls[node->count].reply =
+        (struct msg_clone_batch_reply){.count = batch.count, .replies = replies};
+    node->calls[node->count].done = done;
+    node->calls[node->count++].data = data;
+    msg_clone_batch_close(&batch);
+    buf_close(header);
+}
+
+/* There are more tablets than slots, and every round ends when the next is already due. */
+static void test_tablets_of_slow_node_take_turns(void **state)
+{
+    enum { PERIODS = 9, TURNS = PERIODS / (BUCKETS / REPAIR_CLONES_PER_NODE + 1) };
+    enum { PER_TABLE = 60 }; /* a load of the builder writes at most 64 tablets */
+    struct fixture f = {0};
+    struct slow_node node = {.base.call = clone_batch};
+    struct state_builder b;
+
+    (void)state;
+    state_builder_init(&b);
+    state_builder_participants(&b, 1, 3);
+    state_builder_db(&b, "d");
+    for (unsigned first = 0; first < BUCKETS; first += PER_TABLE) {
+        const char name[] = {(char)('a' + first / PER_TABLE), 0};
+        struct state_builder_table table = {
+            .db = "d", .table = name, .buckets = PER_TABLE, .replication = 3};
+
+        assert_int_equal(state_builder_table(&b, &table), 0);
+        for (char label[] = {name[0], 'a', 0}; label[1] <= 'a' + PERIODS; label[1]++)
+            state_builder_load(&b, "d", name, label);
+        for (unsigned i = 0; i < PER_TABLE; i++) {
+            struct tablet *tablet = state_builder_find(&b, "d", name)->tablets[i];
+
+            node.tablets[first + i] = tablet->id;
+            replica_mark_lagging(&b.state.catalog, tablet,
+                                 &tablet->replicas[tablet_slot(tablet, 2)], 1);
+        }
+    }
+    coordinator_scene_open_with(&f.scene, &b);
+    open_daemon(&f);
+    f.scene.context.network = &node.base;
+    f.health.speeds[f.health.speed_count++] =
+        (struct health_speed){.node = 2, .verdict.cause = SLOW_NONE + 1};
+    for (unsigned period = 0; period < PERIODS; period++) {
+        heartbeat(&f, 1, 3);
+        for (unsigned ms = 0; ms < REPAIR_SLOW_PERIOD_MS; ms += REPAIR_PLAN_MS)
+            tick(&f, REPAIR_PLAN_MS);
+        for (unsigned i = 0; i < node.count; i++) {
+            coordinator_scene_reply(MSG_CLONE_BATCH, node.calls[i].done, node.calls[i].data, 0,
+                                    &node.calls[i].reply);
+            free(node.calls[i].reply.replies);
+        }
+        node.count = 0;
+    }
+    for (unsigned i = 0; i < BUCKETS; i++)
+        assert_in_range(node.rounds[i], TURNS, TURNS + 1);
+    daemon_close(f.daemon);
+    health_close(&f.health);
+    coordinator_scene_close(&f.scene);
+}
+
 static void test_time_left_follows_the_pace(void **state)
 {
     struct fixture *f = *state;
@@ -645,6 +734,7 @@ int main(void)
         TEST(test_dead_node_skipped),
         TEST(test_slow_replica_heals_for_a_quorum),
         TEST(test_slow_replica_heals_when_loads_end),
+        cmocka_unit_test(test_tablets_of_slow_node_take_turns),
         TEST(test_report_from_before_the_repair_ignored),
         TEST(test_unreachable_source_avoided_for_other_tablets),
         TEST(test_time_left_follows_the_pace),
