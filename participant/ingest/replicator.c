@@ -22,8 +22,9 @@ enum {
     SEAL_HEAD_BYTES = 2 * 1024 * 1024, /* approximate limit on rowset metadata per message */
     BLOCK_REF_BYTES = 160,             /* estimated encoded metadata per block */
     REQUEST_BYTES = 8 * 1024,          /* counted per queued message, which bounds their number */
-    NO_LINK = UINT8_MAX                /* marks a vacant replica slot */
+    NO_LINK = UINT16_MAX               /* marks a vacant replica slot */
 };
+_Static_assert((int)NODES_MAX <= NO_LINK, "the index of a link must differ from NO_LINK");
 
 enum speed { NORMAL, SLOW, UNRESPONSIVE };
 
@@ -76,7 +77,7 @@ struct replicator {
     uint64_t backlog_bytes; /* at most the option */
     struct progress *progress;
     /* link of replica i of bucket b: link_of[b * REPLICAS_MAX + i] */
-    uint8_t *link_of;
+    uint16_t *link_of;
     bool *touched;
     uint32_t tablet_count; /* of the plan, when the arrays were last sized */
     /* Set by replicator_seal(). */
@@ -279,7 +280,7 @@ static int link_replicas(struct replicator *r, uint32_t index)
 
         if (!vacant && link >= NO_LINK)
             return TG_CORRUPT; /* the plan has a replica on an unlisted node */
-        r->link_of[(size_t)index * REPLICAS_MAX + i] = (uint8_t)link;
+        r->link_of[(size_t)index * REPLICAS_MAX + i] = (uint16_t)link;
     }
     return 0;
 }
@@ -293,7 +294,8 @@ int replicator_follow_plan(struct replicator *replicator)
 
     if (r->tablet_count == plan->tablet_count)
         return 0;
-    r->link_of = extend(r->link_of, r->tablet_count, plan->tablet_count, REPLICAS_MAX);
+    r->link_of =
+        extend(r->link_of, r->tablet_count, plan->tablet_count, REPLICAS_MAX * sizeof *r->link_of);
     r->touched = extend(r->touched, r->tablet_count, plan->tablet_count, sizeof *r->touched);
     pthread_mutex_lock(&progress->lock);
     progress->sealed = extend(progress->sealed, r->tablet_count, plan->tablet_count, 1);

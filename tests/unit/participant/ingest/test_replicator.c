@@ -408,6 +408,36 @@ static void test_slow_replica_that_catches_up_replaces_a_failed_one(void **state
     }
 }
 
+static void test_plan_may_span_all_participants(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    setup(&f, false);
+    struct replicator_options options = {.calls = &f.world.calls,
+                                         .clock = &fast,
+                                         .plan = &f.plan,
+                                         .node = 1,
+                                         .epoch = 1,
+                                         .poll_ms = 1,
+                                         .stopped = stopped,
+                                         .ctx = &f};
+    /* The nodes with the replicas come last, so that they get the highest links. */
+    struct load_plan_node *nodes = calloc(NODES_MAX, sizeof *nodes);
+    const uint32_t others = NODES_MAX - f.plan.node_count;
+    for (uint32_t i = 0; i < NODES_MAX; i++)
+        nodes[i] =
+            i < others ? (struct load_plan_node){.node = NODES_MAX - i} : f.plan.nodes[i - others];
+    replicator_close(f.replicator);
+    free(f.plan.nodes);
+    f.plan.nodes = nodes;
+    f.plan.node_count = NODES_MAX;
+    assert_int_equal(replicator_open(&options, &f.replicator), 0);
+    assert_int_equal(put_and_seal(&f), 0);
+    check_sealed(&f, 7);
+    teardown(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -424,6 +454,7 @@ int main(void)
         cmocka_unit_test(test_slow_replica_does_not_replace_a_late_one),
         cmocka_unit_test(test_queue_of_slow_replica_is_bounded_unless_needed),
         cmocka_unit_test(test_slow_replica_that_catches_up_replaces_a_failed_one),
+        cmocka_unit_test(test_plan_may_span_all_participants),
         cmocka_unit_test(test_stop_cancels_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
