@@ -10,7 +10,6 @@
 #include "common/base/alarms.h"
 #include "common/base/log.h"
 #include "common/base/search.h"
-#include "coordinator/machine/state/rebucket.h"
 
 static const char DISK_LOW[] = "less than 10% of its disk is free";
 
@@ -359,15 +358,6 @@ static void list_visible(const struct state *state, const struct msg_heartbeat *
             reply->visible[reply->visible_count++] = (struct visible_version){
                 .tablet = tablet->id, .version = table_published(tablet->table)};
     }
-}
-
-void health_offer_rebucketing(struct health *health, const struct state *state, node_id node,
-                              struct rebucket_order *order)
-{
-    struct health_node *entry = (struct health_node *)health_find(health, node);
-
-    if (entry != NULL)
-        rebucket_offer(state, &entry->offered, order);
 }
 
 int health_build_response(const struct state *state, const struct msg_heartbeat *message,

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/leader/health/health.h"
+#include "coordinator/machine/state/rebucket.h"
 
 /* A restart ends a verdict. */
 static void follow_participants(struct health *health, const struct participants *participants)
@@ -139,6 +140,28 @@ enum node_rank health_rank(const struct health *health, node_id node, uint64_t n
     if (lagging > 0 && 2 * lagging < health->count) /* or the few others would get all requests */
         return RANK_LAGGING;
     return health_is_starting(health, node) ? RANK_STARTING : RANK_SERVING;
+}
+
+/* Whether the node is slow or worse, and another one ranks better. */
+static bool is_avoided(const struct health *health, const struct participants *participants,
+                       node_id node, uint64_t now_ms)
+{
+    const enum node_rank rank = health_rank(health, node, now_ms);
+
+    for (uint32_t i = 0; rank >= RANK_SLOW && i < participants->count; i++)
+        if (health_rank(health, participants->list[i].node, now_ms) < rank)
+            return true;
+    return false;
+}
+
+void health_offer_rebucketing(struct health *health, const struct state *state, node_id node,
+                              struct rebucket_order *order)
+{
+    struct health_node *entry = (struct health_node *)health_find(health, node);
+
+    /* A copy that fails is rolled back. The heartbeat has just arrived, so its time is the present. */
+    if (entry != NULL && !is_avoided(health, &state->participants, node, entry->heartbeat_ms))
+        rebucket_offer(state, &entry->offered, order);
 }
 
 static bool tablet_awaits_repair(const struct health *health, const struct tablet *tablet,

@@ -199,6 +199,56 @@ static void test_renewals_extend_a_lease_for_a_while(void **state)
     }
 }
 
+/* Returns a bit for each of three participants that is offered a copy. */
+static unsigned offered(struct health *health, const struct state *state)
+{
+    unsigned nodes = 0;
+
+    for (node_id node = 1; node <= 3; node++) {
+        struct rebucket_order order = {0};
+
+        health_offer_rebucketing(health, state, node, &order);
+        nodes |= (unsigned)(order.staged != 0) << (node - 1);
+    }
+    return nodes;
+}
+
+static void test_rebucketing_avoids_unfit_nodes(void **state)
+{
+    struct state_builder b;
+    struct health health;
+
+    (void)state;
+    state_builder_init(&b);
+    state_builder_participants(&b, 1, 3);
+    state_builder_db(&b, "d");
+    state_builder_table(
+        &b, &(struct state_builder_table){.db = "d", .table = "t", .buckets = 1, .replication = 1});
+    const table_id table = state_builder_find(&b, "d", "t")->id;
+    struct command request = {
+        .type = COMMAND_ACTION_REQUEST,
+        .action_request = {.table = table, .kind = ACTION_REBUCKET, .buckets = 2}};
+    struct command stage = {.type = COMMAND_REBUCKET_STEP,
+                            .rebucket = {.table = table, .candidate_count = 1, .candidates = {1}}};
+    assert_int_equal(state_builder_apply(&b, &request), 0);
+    assert_int_equal(state_builder_apply(&b, &stage), 0);
+    health_init(&health, 5000, 0);
+    for (node_id node = 1; node <= 3; node++) {
+        assert_int_equal(health_record_heartbeat(&health, &(struct msg_heartbeat){.node = node}, 1),
+                         0);
+        health.speeds[health.speed_count++] = (struct health_speed){.node = node};
+    }
+    assert_int_equal(offered(&health, &b.state), 7);
+    health.speeds[0].verdict.cause = SLOW_LINK;
+    assert_int_equal(offered(&health, &b.state), 6);
+    health_record_error(&health, 2, TG_UNREACHABLE);
+    assert_int_equal(offered(&health, &b.state), 4);
+    health_record_error(&health, 3, TG_UNREACHABLE);
+    assert_int_equal(offered(&health, &b.state), 1); /* the slow one is the best left */
+    health_close(&health);
+    state_builder_close(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -206,6 +256,7 @@ int main(void)
         cmocka_unit_test(test_failed_probes_outweigh_heartbeats),
         cmocka_unit_test(test_lease_starts_with_leadership),
         cmocka_unit_test(test_node_limit),
+        cmocka_unit_test(test_rebucketing_avoids_unfit_nodes),
         cmocka_unit_test(test_heartbeat_reports_dead_transactions),
         cmocka_unit_test(test_moved_tablet_dropped_only_after_barrier),
         cmocka_unit_test(test_suspect_until_next_heartbeat),
