@@ -146,7 +146,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Loads arrive faster than disks or CPUs can store them.
+          summary: Loads arrive faster than the disks, CPUs or memory allow.
           runbook: docs/operate/monitoring.md#tidegateoverloaded
 
       - alert: TidegateTooManyTransactions

@@ -11,6 +11,7 @@ enum {
     MEDIUM_BYTES = 256 * 1024,
     STEP_BYTES = 4 * 1024 * 1024, /* a larger load has the target time for each such part */
     WEIGHT_UNKNOWN = 512 * 1024,
+    MEMORY_FACTOR = 4, /* a load needs about this many times its size, up to that of one step */
     SPARE_BYTES = 512 * 1024, /* of a limit, beyond what was finished; lets it grow */
     COMMITS_PER_LOAD = 10,    /* three in sequence, each after the one in progress, and a margin */
     COMMITS_PER_SMALL = 4,    /* likewise, for a load that needs only one */
@@ -43,6 +44,35 @@ static void set_counted(struct admission_class *class, struct admission_ticket *
     ticket->is_counted = counts;
 }
 
+static uint64_t memory_of(uint64_t size)
+{
+    return size == 0 || size > STEP_BYTES      ? MEMORY_FACTOR * STEP_BYTES
+           : size > ADMISSION_GUARANTEED_BYTES ? MEMORY_FACTOR * size
+                                               : 0;
+}
+
+static void set_active(struct admission *admission, struct admission_ticket *ticket, bool is_active,
+                       bool is_starting)
+{
+    const uint64_t memory = memory_of(ticket->size);
+    unsigned *active =
+        &admission->classes[class_of(ticket->size)].active_loads[ticket->user % ADMISSION_USERS];
+
+    *active -= ticket->is_active;
+    admission->starting_memory -= ticket->is_starting ? memory : 0;
+    ticket->is_active = is_active && memory > 0;
+    ticket->is_starting = is_active && is_starting;
+    *active += ticket->is_active;
+    admission->starting_memory += ticket->is_starting ? memory : 0;
+}
+
+static bool has_memory(const struct admission *admission, uint64_t user, uint64_t size)
+{
+    return memory_of(size) == 0 ||
+           admission->classes[class_of(size)].active_loads[user % ADMISSION_USERS] == 0 ||
+           admission->starting_memory + memory_of(size) <= admission->free_memory;
+}
+
 /* The limit is rounded to whole loads. Long ones finish too seldom to raise it, so they show room by
  * not waiting. */
 static bool has_room(const struct admission_class *class)
@@ -53,9 +83,9 @@ static bool has_room(const struct admission_class *class)
                (uint64_t) class->finished_bytes + SPARE_BYTES;
 }
 
-bool admission_is_full(const struct admission *admission, uint64_t size)
+bool admission_is_full(const struct admission *admission, uint64_t user, uint64_t size)
 {
-    return !has_room(&admission->classes[class_of(size)]);
+    return !has_room(&admission->classes[class_of(size)]) || !has_memory(admission, user, size);
 }
 
 void admission_enqueue(struct admission *admission, struct admission_ticket *ticket,
@@ -85,6 +115,7 @@ void admission_run(struct admission *admission, struct admission_ticket *ticket)
     ticket->state = TICKET_RUNNING;
     DL_APPEND(class->running, ticket);
     set_counted(class, ticket, true);
+    set_active(admission, ticket, true, true);
     class->user_bytes[ticket->user % ADMISSION_USERS] += (double)weight_of(ticket);
 }
 
@@ -104,19 +135,28 @@ bool admission_take_probe(const struct admission *admission, struct admission_ti
     return true;
 }
 
-/* The oldest or the newest load of the user who has recently had the least. */
-static struct admission_ticket *choose(const struct admission_class *class, uint64_t now_ms)
+/* Among the loads that have memory, the oldest or the newest of the user who has recently had the
+ * least. NULL if there are none. */
+static struct admission_ticket *choose(const struct admission *admission,
+                                       const struct admission_class *class, uint64_t now_ms)
 {
-    struct admission_ticket *oldest = class->queued, *newest = oldest;
+    struct admission_ticket *oldest = NULL, *newest = NULL;
+    size_t best = 0;
 
-    for (struct admission_ticket *t = oldest->next; t != NULL; t = t->next) {
-        const size_t user = t->user % ADMISSION_USERS, best = oldest->user % ADMISSION_USERS;
+    for (struct admission_ticket *t = class->queued; t != NULL; t = t->next) {
+        const size_t user = t->user % ADMISSION_USERS;
 
+        if (!has_memory(admission, t->user, t->size))
+            continue;
+        if (oldest == NULL || class->user_bytes[user] < class->user_bytes[best]) {
+            oldest = t;
+            best = user;
+        }
         if (user == best)
             newest = t;
-        else if (class->user_bytes[user] < class->user_bytes[best])
-            oldest = newest = t;
     }
+    if (oldest == NULL)
+        return NULL;
     const uint64_t age_ms = now_ms - oldest->arrived_ms;
     const bool is_starving = age_ms > client_timeout_of(class) + CLIENT_PROBE_MS;
     return age_ms < ADMISSION_TARGET_MS || is_starving ? oldest : newest;
@@ -126,10 +166,9 @@ struct admission_ticket *admission_next(struct admission *admission, uint64_t no
 {
     for (unsigned i = 0; i < ADMISSION_CLASSES; i++) {
         const struct admission_class *class = &admission->classes[i];
+        struct admission_ticket *ticket = has_room(class) ? choose(admission, class, now_ms) : NULL;
 
-        if (class->queued != NULL && has_room(class)) {
-            struct admission_ticket *ticket = choose(class, now_ms);
-
+        if (ticket != NULL) {
             admission_run(admission, ticket);
             return ticket;
         }
@@ -154,6 +193,7 @@ void admission_leave(struct admission *admission, struct admission_ticket *ticke
             class->client_timeout_ms =
                 MAX(class->client_timeout_ms, MIN(age_ms, ADMISSION_QUEUE_MS_MAX / 2));
         set_counted(class, ticket, false);
+        set_active(admission, ticket, false, false);
         DL_DELETE(class->running, ticket);
     }
     ticket->state = TICKET_OUTSIDE;
@@ -165,10 +205,10 @@ static uint64_t lateness_of(uint64_t tick_ms)
 }
 
 /* Returns the longest wait of a busy load. One that is alone waits for no other. */
-static uint64_t measure(struct admission_class *class, uint64_t tick_ms, uint64_t target_ms,
-                        uint64_t lag_ms)
+static uint64_t measure(struct admission *admission, struct admission_class *class,
+                        uint64_t tick_ms, uint64_t target_ms)
 {
-    const uint64_t idle_ms = IDLE_MS + LAG_FACTOR * lag_ms;
+    const uint64_t idle_ms = IDLE_MS + LAG_FACTOR * admission->lag_ms;
     uint64_t longest_ms = 0;
     unsigned busy = 0;
 
@@ -178,10 +218,17 @@ static uint64_t measure(struct admission_class *class, uint64_t tick_ms, uint64_
             t->step_ms = 0;
         }
         t->run_ms += tick_ms;
-        t->idle_ms = t->activity == ADMISSION_IDLE ? t->idle_ms + tick_ms : 0;
-        set_counted(class, t, t->idle_ms <= idle_ms && t->run_ms < COUNTED_TARGETS * target_ms);
+        const bool is_beginning = t->activity == ADMISSION_BEGINNING;
+        const bool is_idle = t->activity == ADMISSION_IDLE || is_beginning;
+        const bool is_young = t->run_ms < COUNTED_TARGETS * target_ms;
+
+        t->idle_ms = is_idle ? t->idle_ms + tick_ms : 0;
+        set_counted(class, t, t->idle_ms <= idle_ms && is_young);
+        /* Loads that wait for the leader would all take their memory when it responds. An older
+         * load has taken its memory, which free_memory then reflects. */
+        set_active(admission, t, t->idle_ms <= idle_ms || (is_beginning && is_young), is_young);
         /* What an idle load waits for may have arrived while the event loop had no CPU. */
-        if (t->activity == ADMISSION_BUSY || (t->activity == ADMISSION_IDLE && t->is_counted)) {
+        if (t->activity == ADMISSION_BUSY || (is_idle && t->is_counted)) {
             t->step_ms += t->activity == ADMISSION_BUSY ? tick_ms : lateness_of(tick_ms);
             longest_ms = MAX(longest_ms, t->step_ms);
             busy++;
@@ -206,7 +253,7 @@ void admission_tick(struct admission *admission, uint64_t commit_ms, uint64_t no
         const uint64_t commits = i == class_of(SMALL_BYTES) ? COMMITS_PER_SMALL : COMMITS_PER_LOAD;
         const uint64_t target_ms = MAX(ADMISSION_TARGET_MS, commits * sync_ms);
         const double decay = 1 / (1 + (double)elapsed_ms / (double)(AVERAGE_TARGETS * target_ms));
-        const uint64_t wait_ms = measure(class, tick_ms, target_ms, admission->lag_ms);
+        const uint64_t wait_ms = measure(admission, class, tick_ms, target_ms);
 
         /* Adding 1 avoids subnormal numbers, which are slow. */
         class->finished_bytes = class->finished_bytes * decay + 1;

@@ -10,7 +10,11 @@
  * Loads beyond the limit are queued. From a queue that does not drain, the newest load is taken,
  * because its client still has time (adaptive LIFO: B. Maurer, "Fail at Scale", ACM Queue, 2015).
  * So that none starves, a load goes first once it has waited longer than the clients that give
- * up. */
+ * up.
+ *
+ * Loads are also queued while the free memory does not cover both them and those that have just
+ * begun. Otherwise a burst would begin all at once, and fail halfway for lack of memory. Each user
+ * may still run one load of each class, because the memory might never become free. */
 #ifndef TG_PARTICIPANT_INGEST_ADMISSION_H
 #define TG_PARTICIPANT_INGEST_ADMISSION_H
 
@@ -22,14 +26,16 @@ enum {
     ADMISSION_TARGET_MS = 1000,         /* more if syncs are slow */
     ADMISSION_CLIENT_TIMEOUT_MS = 6000, /* assumed until a client gives up later */
     ADMISSION_QUEUE_MS_MAX = 300 * 1000,
+    ADMISSION_GUARANTEED_BYTES = 64 * 1024, /* of input; such a load always gets its memory */
     ADMISSION_CLASSES = 5,
     ADMISSION_USERS = 61 /* users whose hashes collide are treated as one */
 };
 
 enum admission_activity {
-    ADMISSION_IDLE,     /* waits for its input or for its begin */
-    ADMISSION_BUSY,     /* needs CPU or a quorum of stores */
-    ADMISSION_FINISHING /* waits only for replicas beyond the quorum, or for its commit */
+    ADMISSION_IDLE,      /* waits for its input */
+    ADMISSION_BEGINNING, /* waits for the leader */
+    ADMISSION_BUSY,      /* needs CPU or a quorum of stores */
+    ADMISSION_FINISHING  /* waits only for replicas beyond the quorum, or for its commit */
 };
 
 /* One load. Its owner zeroes it, sets `data`, `user` and `size`, and updates `activity` and
@@ -45,6 +51,8 @@ struct admission_ticket {
     enum { TICKET_OUTSIDE, TICKET_QUEUED, TICKET_RUNNING } state; /* may be read */
     /* Private. */
     bool is_counted;     /* in running_bytes */
+    bool is_active;      /* in active_loads */
+    bool is_starting;    /* in starting_memory */
     uint64_t arrived_ms; /* 0 unless it was queued */
     uint64_t probed_age_ms;
     uint64_t run_ms, idle_ms;
@@ -56,11 +64,12 @@ struct admission_class {
     struct admission_ticket *queued, *running; /* oldest first */
     bool is_limited;
     uint64_t running_bytes;
-    double finished_bytes;              /* per target time; a moving average */
-    double user_bytes[ADMISSION_USERS]; /* recently admitted */
-    uint64_t peak_ms;                   /* the longest wait under this limit */
-    uint64_t calm_ms;                   /* time during which no load has waited long */
-    uint64_t queued_ms;                 /* time during which loads were queued under this limit */
+    double finished_bytes;                  /* per target time; a moving average */
+    double user_bytes[ADMISSION_USERS];     /* recently admitted */
+    unsigned active_loads[ADMISSION_USERS]; /* that need memory and are not idle */
+    uint64_t peak_ms;                       /* the longest wait under this limit */
+    uint64_t calm_ms;                       /* time during which no load has waited long */
+    uint64_t queued_ms;         /* time during which loads were queued under this limit */
     uint64_t client_timeout_ms; /* the highest age at which a client gave up a running load */
 };
 
@@ -68,17 +77,19 @@ struct admission_class {
 struct admission {
     struct admission_class classes[ADMISSION_CLASSES];
     uint64_t ticked_ms;
-    uint64_t lag_ms; /* how late ticks are, for lack of CPU; a moving average */
-    unsigned queued; /* loads; may be read */
+    uint64_t lag_ms;          /* how late ticks are, for lack of CPU; a moving average */
+    unsigned queued;          /* loads; may be read */
+    uint64_t free_memory;     /* bytes that loads could still allocate; set it before each tick */
+    uint64_t starting_memory; /* bytes that the loads which have just begun may need */
 };
 
-/* Whether a new load of this size has to be queued. */
-bool admission_is_full(const struct admission *admission, uint64_t size);
+/* Whether a new load has to be queued. `user` and `size` are as in its ticket. */
+bool admission_is_full(const struct admission *admission, uint64_t user, uint64_t size);
 void admission_enqueue(struct admission *admission, struct admission_ticket *ticket,
                        uint64_t now_ms);
 /* Counts a new or queued load as running, even if that exceeds the limit of its class. */
 void admission_run(struct admission *admission, struct admission_ticket *ticket);
-/* Marks as running a queued load that the limit of its class allows, and returns it, or NULL. After
+/* Marks as running a queued load that the limits allow, and returns it, or NULL. After
  * admission_leave and admission_tick, call it until it returns NULL. */
 struct admission_ticket *admission_next(struct admission *admission, uint64_t now_ms);
 

@@ -9,7 +9,13 @@
 #include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
 
-enum { QUEUED_MS_UNREFUSED = 50 * 1000 /* the longest delay of a load that must not be refused */ };
+enum {
+    QUEUED_MS_UNREFUSED = 50 * 1000,      /* the longest delay of a load that must not be refused */
+    FIRST_BUFFERS_BYTES = 4 * 1024 * 1024 /* for an upload of unknown length, even if it is empty */
+};
+
+_Static_assert(8 * ADMISSION_GUARANTEED_BYTES <= LOAD_MEMORY_GUARANTEED,
+               "rows and buffers must fit");
 
 /* A copy is maintenance, which has its own limits.
  * A load of rejected messages would queue behind the load that waits for it. */
@@ -22,25 +28,31 @@ static bool needs_admission(const struct load_request *request)
 static bool must_queue(const struct load *load)
 {
     return needs_admission(&load->request) &&
-           admission_is_full(&load->pipeline.context->admission, load->request.size_hint);
+           admission_is_full(&load->pipeline.context->admission,
+                             fair_share_user(load->request.user), load->request.size_hint);
 }
 
 /* Flink probes labels with empty loads, and fails if one is refused. An upload of unknown length may be
- * empty. Only http_connections_max limits how many of these wait. */
+ * empty. */
+static bool may_be_empty(const struct load_request *request)
+{
+    return request->probe_client != NULL && request->size_hint == 0;
+}
+
+/* Only http_connections_max limits how many of these wait. */
 static bool waits_for_slot(const struct load *load)
 {
-    const struct load_request *request = &load->request;
-
-    return request->probe_client != NULL && request->size_hint == 0 &&
-           (request->is_empty || must_queue(load) || load->pipeline.context->admission.queued > 0);
+    return may_be_empty(&load->request) && (load->request.is_empty || must_queue(load) ||
+                                            load->pipeline.context->admission.queued > 0);
 }
 
 static int fail_overloaded(struct load *load, const char *outcome)
 {
     load->pipeline.context->overload_refusals++;
     return tg_fail(&load->pipeline.msg, TG_LIMIT,
-                   DORIS_INTERNAL "participant %u is overloaded: loads arrive faster than disks or "
-                                  "CPUs can store them, and this one %s; retry later",
+                   DORIS_INTERNAL
+                   "participant %u is overloaded: loads arrive faster than its disks, "
+                   "CPUs or memory allow, and this one %s; retry later",
                    load->pipeline.node, outcome);
 }
 
@@ -67,6 +79,29 @@ static bool may_wait(struct load *load, uint64_t ms)
     return age_ms + ms < MIN(limit_ms, request->options->timeout_ms / 2);
 }
 
+/* Whether the load's user has no memory left, so that the load would fail halfway. */
+static bool lacks_memory(const struct load *load)
+{
+    struct memory_budget *memory = load->pipeline.context->memory;
+    const struct load_request *request = &load->request;
+    const uint64_t needed =
+        may_be_empty(request) ? (uint64_t)FIRST_BUFFERS_BYTES : LOAD_MEMORY_GUARANTEED;
+
+    return (request->size_hint == 0 || request->size_hint > ADMISSION_GUARANTEED_BYTES) &&
+           !request->is_empty && !request->system &&
+           memory_budget_share(memory, memory_budget_user(memory, fair_share_user(request->user)),
+                               0) <= needed;
+}
+
+/* For a load that is not queued, or no longer. One that may be empty waits instead of failing. */
+static int check_memory(struct load *load)
+{
+    if (may_be_empty(&load->request) || !lacks_memory(load))
+        return 0;
+    memory_budget_fail(load->pipeline.context->memory, LOAD_MEMORY_GUARANTEED, &load->pipeline.msg);
+    return load_pipeline_no_memory(&load->pipeline);
+}
+
 int load_admission_poll(struct load *load)
 {
     struct load_pipeline *pipeline = &load->pipeline;
@@ -87,6 +122,8 @@ int load_admission_poll(struct load *load)
             return fail_overloaded(load, "was queued for too long");
         admission_run(&context->admission, &load->ticket);
     }
+    if (lacks_memory(load))
+        return check_memory(load);
     /* The other half of the reserve is for new loads of other users. */
     return context->begun < context->loads_max + fair_share_reserve(context->loads_max) / 2;
 }
@@ -122,6 +159,8 @@ static enum admission_activity activity_of(const struct load *load)
         return atomic_load(&load->pipeline.is_reading) ? ADMISSION_IDLE : ADMISSION_BUSY;
     if (load->state == REPORTING)
         return ADMISSION_FINISHING;
+    if (load->state == BEGINNING)
+        return ADMISSION_BEGINNING;
     /* The intent log can seal faster than the stores publish. */
     return load->turn.waiting || load->state == PUBLISHING ? ADMISSION_BUSY : ADMISSION_IDLE;
 }
@@ -135,6 +174,7 @@ static void tick_admission(void *data)
         load->ticket.activity = activity_of(load);
         load->ticket.progress = atomic_load(&load->pipeline.progress);
     }
+    context->admission.free_memory = memory_budget_available(context->memory);
     admission_tick(&context->admission, calls->pace != NULL ? calls->pace(calls->ctx).commit_ms : 0,
                    clock_monotonic_ms(context->clock));
     wake_admitted(context);
@@ -159,7 +199,7 @@ bool load_admission_enter(struct load *load)
     }
     if (needs_admission(&load->request))
         admission_run(&context->admission, &load->ticket);
-    return context->begun < context->loads_max || !waits_for_slot(load);
+    return (context->begun < context->loads_max || !waits_for_slot(load)) && !lacks_memory(load);
 }
 
 void load_admission_leave(struct load *load)
@@ -207,8 +247,6 @@ int load_admission_check(struct load *load)
 {
     struct load_pipeline *pipeline = &load->pipeline;
     struct load_context *context = pipeline->context;
-    const struct load_request *request = &load->request;
-    bool may_be_large = request->size_hint == 0 || request->size_hint > LOAD_MEMORY_GUARANTEED / 8;
 
     if (pipeline->node == 0)
         return tg_fail(&pipeline->msg, TG_BUSY,
@@ -222,12 +260,5 @@ int load_admission_check(struct load *load)
         return tg_fail(&pipeline->msg, err,
                        DORIS_INTERNAL "too many loads are running on this node; retry later or "
                                       "raise loads_max");
-    if (may_be_large && !request->is_empty &&
-        memory_budget_share(context->memory,
-                            memory_budget_user(context->memory, fair_share_user(request->user)),
-                            0) <= LOAD_MEMORY_GUARANTEED) {
-        memory_budget_fail(context->memory, LOAD_MEMORY_GUARANTEED, &pipeline->msg);
-        return load_pipeline_no_memory(pipeline);
-    }
-    return 0;
+    return must_queue(load) ? 0 : check_memory(load);
 }

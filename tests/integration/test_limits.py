@@ -4,6 +4,7 @@
 other requests."""
 
 import contextlib
+import functools
 import gzip
 import json
 from concurrent.futures import ThreadPoolExecutor
@@ -177,6 +178,7 @@ def test_body_size_limit(cluster):
     c.load_ok("t", b"1\n" * (1 << 20), {"label": "just"})
 
 
+@pytest.mark.long
 def test_load_memory_limit(cluster):
     limit = 24 << 20
     c = cluster(1, 1, participant=[f"loads_memory_bytes={limit}", "load_memory_bytes=16m"])
@@ -186,8 +188,8 @@ def test_load_memory_limit(cluster):
     node = c.participants[0]
     held = []
     try:
-        # Hold incomplete 3 MiB documents open until one is rejected.
-        for i in range(40):
+        # Incomplete documents of 3 MiB hold half of the memory, with their buffers.
+        for i in range(2):
             sock = connect(node.http)
             held.append(sock)
             sock.sendall(
@@ -202,36 +204,11 @@ def test_load_memory_limit(cluster):
                     },
                 )
             )
-            sock.settimeout(20)
-            try:
-                sock.sendall(b'{"k": 1, "v": "' + b"x" * (3 << 20))
-            except OSError:
-                pass
-            # The socket can buffer the whole document. Each load that is admitted before the earlier
-            # ones have read theirs would get its guaranteed memory beyond the limit.
+            sock.sendall(b'{"k": 1, "v": "' + b"x" * (3 << 20))
             wait_until(
-                "the document is read or rejected",
-                lambda: (
-                    node.metric("tidegate_loads_memory_bytes") >= len(held) * (3 << 20)
-                    or node.metric("tidegate_loads_memory_refused_total") > 0
-                ),
+                "the document is read",
+                lambda: node.metric("tidegate_loads_memory_bytes") >= len(held) * (6 << 20),
             )
-            if node.metric("tidegate_loads_memory_refused_total") > 0:
-                break
-        wait_until(
-            "a load is rejected", lambda: node.metric("tidegate_loads_memory_refused_total") > 0
-        )
-        assert node.metric("tidegate_loads_memory_bytes") <= limit + (4 << 20), node.metric(
-            "tidegate_loads_memory_bytes"
-        )
-        # The log line is written after the counter is incremented.
-        fragments = f"of {limit >> 20} MiB"
-        wait_until(
-            "the rejection is logged",
-            lambda: any(
-                "memory limit exceeded" in w and fragments in w for w in node.log().splitlines()
-            ),
-        )
         # Small loads still succeed; a large one is rejected.
         c.load_ok("t", b"1\n", {"label": "small"})
         document = b'{"k": 1, "v": "' + b"x" * (9 << 20) + b'"}'
@@ -249,6 +226,15 @@ def test_load_memory_limit(cluster):
             response, "[INTERNAL_ERROR]memory limit exceeded: loads on this node use"
         )
         assert c.load_state("document") in ("UNKNOWN", "ABORTED")  # refused at once, or midway
+        assert node.metric("tidegate_loads_memory_refused_total") == 1
+        # The log line is written at the end of the load.
+        fragments = f"of {limit >> 20} MiB"
+        wait_until(
+            "the rejection is logged",
+            lambda: any(
+                "memory limit exceeded" in w and fragments in w for w in node.log().splitlines()
+            ),
+        )
     finally:
         for sock in held:
             sock.close()
@@ -258,25 +244,26 @@ def test_load_memory_limit(cluster):
     assert node.memory_kib() < 400 * 1024, f"{node.memory_kib()} KiB"
 
 
+@functools.cache
+def large_rows():
+    return b"".join(b"%d,%s\n" % (i, b"y" * 100) for i in range(80000))
+
+
 def load_large(c, label):
-    rows = b"".join(b"%d,%s\n" % (i, b"y" * 100) for i in range(80000))
-    return c.load("w", rows, {"column_separator": ",", "label": label})
+    return c.load("w", large_rows(), {"column_separator": ",", "label": label})
 
 
 def test_concurrent_loads_share_memory(cluster):
-    """Each load needs more than its share, so it flushes smaller segments or fails cleanly."""
+    """The loads do not fit at once, so some wait. None fails halfway."""
     c = cluster(1, 1, participant=["loads_memory_bytes=32m", "load_memory_bytes=16m"])
     c.sql("CREATE DATABASE d")
     c.create_table("w", "k INT, v STRING")
-    labels = [f"w-{i}" for i in range(tide.scale(4, 10, 24))]
+    large_rows()  # so that no upload waits for the interpreter
+    labels = [f"w-{i}" for i in range(tide.scale(8, 16, 24))]
     with ThreadPoolExecutor(len(labels)) as pool:
         responses = list(pool.map(lambda label: load_large(c, label), labels))
-    good = sum(a["Status"] == "Success" for a in responses)
-    assert good > 0, responses[0]
-    for response in responses:
-        if response["Status"] != "Success":
-            assert_load_failed(response, "[INTERNAL_ERROR]memory limit exceeded")
-    assert len(c.scan("w", "&columns=k")) == good * 80000
+    assert {response["Message"] for response in responses} == {"OK"}
+    assert len(c.scan("w", "&columns=k")) == len(labels) * 80000
     wait_until(
         "the memory is released",
         lambda: c.participants[0].metric("tidegate_loads_memory_bytes") == 0,

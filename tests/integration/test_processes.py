@@ -226,16 +226,27 @@ def test_one_user_cannot_hold_all_slots_and_workers(start):
     assert pins() == 8
 
 
+@pytest.mark.long
 def test_idle_uploads_of_one_user_leave_memory_for_others(start):
     c, ann, bob = start(1, "loads_memory_bytes=128m")
-    node, headers = c.participants[0], {"Transfer-Encoding": "chunked"}
+    node, path, uploads = c.participants[0], "/api/d/t/_stream_load", []
 
     def fill():
-        ann.send(node, "PUT", "/api/d/t/_stream_load", headers, b"2\r\n1\n\r\n")
+        if not node.metric("tidegate_loads_queued"):
+            uploads.append(ann.send(node, "PUT", path, {"Content-Length": 300_000}, b"1\n"))
         return node.metric("tidegate_loads_memory_refused_total") > 0
 
     tide.wait_until("the uploads hold all memory", fill, every=0)
+    assert node.metric("tidegate_loads_memory_bytes") <= (128 + 4) << 20
     assert bob.load(b"2\n" * 100_000)["NumberLoadedRows"] == 100_000
+
+    # A chunked upload may be empty, so it waits for memory instead of being refused.
+    headers = {"Transfer-Encoding": "chunked", "label": "empty"}
+    empty = ann.send(node, "PUT", path, headers, tide.chunk(b""))
+    tide.wait_until("it waits", lambda: "queued" in str(c.sql("SHOW PROCESSLIST")))
+    for upload in uploads:
+        upload.close()
+    assert tide.read_response(empty).json()["Status"] == "Success"
 
 
 def test_queued_statements_of_one_user_leave_memory_for_others(start):

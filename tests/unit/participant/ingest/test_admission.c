@@ -15,10 +15,10 @@ enum { MB = 1000 * 1000, BYTES_PER_S = 10 * MB, LOADS_MAX = 8192, GROUPS = 2 };
 /* Clients of one kind. */
 struct group {
     uint64_t size, user;
-    uint64_t per_s, writers; /* an open or a closed loop */
-    uint64_t timeout_ms;     /* 0: none */
-    uint64_t extra_ms;       /* that a load spends in `extra`, without CPU */
-    enum admission_activity extra;
+    uint64_t per_s, writers;       /* an open or a closed loop */
+    uint64_t timeout_ms;           /* 0: none */
+    uint64_t extra_ms;             /* that a load spends in `extra`, without CPU */
+    enum admission_activity extra; /* ADMISSION_IDLE unless set */
     uint64_t active, due;
     uint64_t stored, queued, longest_ms; /* in the last run */
 };
@@ -40,6 +40,7 @@ static struct {
 static struct group *reset(struct group first)
 {
     memset(&m, 0, sizeof m);
+    m.admission.free_memory = UINT64_MAX;
     m.groups[0] = first;
     return m.groups;
 }
@@ -54,7 +55,7 @@ static void send_load(struct group *group)
     *load = (struct model_load){
         .ticket = {.user = group->user, .size = group->size}, .group = group, .sent_ms = m.now_ms};
     group->active++;
-    if (admission_is_full(&m.admission, group->size)) {
+    if (admission_is_full(&m.admission, group->user, group->size)) {
         admission_enqueue(&m.admission, &load->ticket, m.now_ms);
         group->queued++;
     } else {
@@ -213,6 +214,58 @@ static void test_idle_uploads_use_no_capacity(void **state)
     assert_in_range(run(60), 85, 100);
 }
 
+/* Sends loads of a size that needs 16 MiB, and returns how many of them need not queue. */
+static uint64_t send_burst(struct group *group, uint64_t count)
+{
+    const uint64_t queued = group->queued;
+
+    group->size = 8 * MB;
+    for (uint64_t i = 0; i < count; i++)
+        send_load(group);
+    return count - (group->queued - queued);
+}
+
+static void test_burst_waits_for_memory(void **state)
+{
+    struct group *g = reset((struct group){.extra_ms = 2000, .extra = ADMISSION_BEGINNING});
+
+    (void)state;
+    m.admission.free_memory = 50 << 20;
+    assert_int_equal(send_burst(g, 10), 3);
+    run(1); /* a slow leader makes no room */
+    assert_int_equal(m.admission.queued, 7);
+    run(60);
+    assert_int_equal(g->stored, 10);
+    assert_int_equal(m.admission.starting_memory, 0);
+
+    g = reset((struct group){.extra_ms = UINT64_MAX});
+    m.admission.free_memory = 50 << 20;
+    assert_int_equal(send_burst(g, 10), 3);
+    run(2); /* idle uploads do */
+    assert_int_equal(m.admission.queued, 0);
+}
+
+static void test_each_user_runs_one_load_without_memory(void **state)
+{
+    struct group *g = reset((struct group){.extra_ms = UINT64_MAX, .extra = ADMISSION_FINISHING});
+
+    (void)state;
+    m.admission.free_memory = 0;
+    assert_int_equal(send_burst(g, 3), 1);
+    run(20);
+    assert_int_equal(m.admission.queued, 2);
+    assert_false(admission_is_full(&m.admission, g->user, MB)); /* another class */
+    g[1].user = 1;
+    assert_int_equal(send_burst(&g[1], 3), 1);
+    run(10);
+    assert_int_equal(g[1].stored, 3);
+
+    /* The old load has taken its memory, so none is kept for it. */
+    m.admission.free_memory = 32 << 20;
+    tick();
+    assert_int_equal(m.admission.queued, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -222,6 +275,8 @@ int main(void)
         cmocka_unit_test(test_others_pass_a_flood),
         cmocka_unit_test(test_what_is_not_overload),
         cmocka_unit_test(test_idle_uploads_use_no_capacity),
+        cmocka_unit_test(test_burst_waits_for_memory),
+        cmocka_unit_test(test_each_user_runs_one_load_without_memory),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
