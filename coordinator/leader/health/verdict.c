@@ -19,7 +19,7 @@ enum {
     SAMPLED_LINKS = 16,     /* of each node, for the usual time of a link */
     /* Weights of evidence, in eighths of the elapsed time. */
     FULL = 8,
-    SHARED = 4,    /* either end of the link may be the cause */
+    SHARED = 6,    /* either end of the link may be the cause */
     CONTRARY = -32 /* other nodes have the symptom, and this one does not */
 };
 

@@ -137,6 +137,20 @@ static void test_loss_on_the_link_to_the_leader_is_marked(void **state)
     assert_int_equal(run(4000), 2);
 }
 
+/* Heartbeats and the first lost packet take some of the ten seconds in which a fault must be found. */
+static void test_loss_between_two_participants_is_marked(void **state)
+{
+    (void)state;
+    for (uint32_t n = 3; n <= 5; n++) {
+        start(n);
+        evidence[0].peers[1].pause_us = 210 * MS;
+        assert_int_equal(run(VERDICT_SCORE_MS), 0);
+        assert_int_equal(run(2000), 2);
+        run(60000);
+        assert_int_equal(ever_slow, 2);
+    }
+}
+
 static void test_slow_node_that_dies_leaves_room_for_another(void **state)
 {
     (void)state;
@@ -227,6 +241,7 @@ int main(void)
         cmocka_unit_test(test_one_end_of_a_cut_link_is_marked),
         cmocka_unit_test(test_reporters_that_blame_all_others_are_marked),
         cmocka_unit_test(test_loss_on_the_link_to_the_leader_is_marked),
+        cmocka_unit_test(test_loss_between_two_participants_is_marked),
         cmocka_unit_test(test_slow_node_that_dies_leaves_room_for_another),
         cmocka_unit_test(test_only_a_minority_is_marked),
         cmocka_unit_test(test_pauses_count_only_if_one_node_has_them),
