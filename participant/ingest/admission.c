@@ -11,7 +11,6 @@ enum {
     MEDIUM_BYTES = 256 * 1024,
     STEP_BYTES = 4 * 1024 * 1024, /* a larger load has the target time for each such part */
     WEIGHT_UNKNOWN = 512 * 1024,
-    MEMORY_FACTOR = 4, /* a load needs about this many times its size, up to that of one step */
     SPARE_BYTES = 512 * 1024, /* of a limit, beyond what was finished; lets it grow */
     COMMITS_PER_LOAD = 10,    /* three in sequence, each after the one in progress, and a margin */
     COMMITS_PER_SMALL = 4,    /* likewise, for a load that needs only one */
@@ -44,33 +43,30 @@ static void set_counted(struct admission_class *class, struct admission_ticket *
     ticket->is_counted = counts;
 }
 
-static uint64_t memory_of(uint64_t size)
-{
-    return size == 0 || size > STEP_BYTES      ? MEMORY_FACTOR * STEP_BYTES
-           : size > ADMISSION_GUARANTEED_BYTES ? MEMORY_FACTOR * size
-                                               : 0;
-}
-
 static void set_active(struct admission *admission, struct admission_ticket *ticket, bool is_active,
                        bool is_starting)
 {
-    const uint64_t memory = memory_of(ticket->size);
-    unsigned *active =
-        &admission->classes[class_of(ticket->size)].active_loads[ticket->user % ADMISSION_USERS];
+    struct admission_class *class = &admission->classes[class_of(ticket->size)];
+    unsigned *of_user = &class->active_loads[ticket->user % ADMISSION_USERS];
 
-    *active -= ticket->is_active;
-    admission->starting_memory -= ticket->is_starting ? memory : 0;
-    ticket->is_active = is_active && memory > 0;
+    *of_user -= ticket->is_active;
+    admission->active -= ticket->is_active;
+    admission->starting_memory -= ticket->is_starting ? ticket->memory : 0;
+    ticket->is_active = is_active && ticket->memory > 0;
     ticket->is_starting = is_active && is_starting;
-    *active += ticket->is_active;
-    admission->starting_memory += ticket->is_starting ? memory : 0;
+    *of_user += ticket->is_active;
+    admission->active += ticket->is_active;
+    admission->starting_memory += ticket->is_starting ? ticket->memory : 0;
 }
 
-static bool has_memory(const struct admission *admission, uint64_t user, uint64_t size)
+static bool has_memory(const struct admission *admission, const struct admission_ticket *ticket)
 {
-    return memory_of(size) == 0 ||
-           admission->classes[class_of(size)].active_loads[user % ADMISSION_USERS] == 0 ||
-           admission->starting_memory + memory_of(size) <= admission->free_memory;
+    const struct admission_class *class = &admission->classes[class_of(ticket->size)];
+
+    if (ticket->lacks_memory)
+        return false;
+    return ticket->memory == 0 || class->active_loads[ticket->user % ADMISSION_USERS] == 0 ||
+           admission->starting_memory + ticket->memory <= admission->free_memory;
 }
 
 /* The limit is rounded to whole loads. Long ones finish too seldom to raise it, so they show room by
@@ -83,9 +79,9 @@ static bool has_room(const struct admission_class *class)
                (uint64_t) class->finished_bytes + SPARE_BYTES;
 }
 
-bool admission_is_full(const struct admission *admission, uint64_t user, uint64_t size)
+bool admission_is_full(const struct admission *admission, const struct admission_ticket *ticket)
 {
-    return !has_room(&admission->classes[class_of(size)]) || !has_memory(admission, user, size);
+    return !has_room(&admission->classes[class_of(ticket->size)]) || !has_memory(admission, ticket);
 }
 
 void admission_enqueue(struct admission *admission, struct admission_ticket *ticket,
@@ -146,7 +142,7 @@ static struct admission_ticket *choose(const struct admission *admission,
     for (struct admission_ticket *t = class->queued; t != NULL; t = t->next) {
         const size_t user = t->user % ADMISSION_USERS;
 
-        if (!has_memory(admission, t->user, t->size))
+        if (!has_memory(admission, t))
             continue;
         if (oldest == NULL || class->user_bytes[user] < class->user_bytes[best]) {
             oldest = t;
@@ -226,7 +222,8 @@ static uint64_t measure(struct admission *admission, struct admission_class *cla
         set_counted(class, t, t->idle_ms <= idle_ms && is_young);
         /* Loads that wait for the leader would all take their memory when it responds. An older
          * load has taken its memory, which free_memory then reflects. */
-        set_active(admission, t, t->idle_ms <= idle_ms || (is_beginning && is_young), is_young);
+        const bool is_working = t->idle_ms <= idle_ms && t->activity != ADMISSION_FINISHING;
+        set_active(admission, t, is_working || (is_beginning && is_young), is_young);
         /* What an idle load waits for may have arrived while the event loop had no CPU. */
         if (t->activity == ADMISSION_BUSY || (is_idle && t->is_counted)) {
             t->step_ms += t->activity == ADMISSION_BUSY ? tick_ms : lateness_of(tick_ms);

@@ -14,7 +14,8 @@
  *
  * Loads are also queued while the free memory does not cover both them and those that have just
  * begun. Otherwise a burst would begin all at once, and fail halfway for lack of memory. Each user
- * may still run one load of each class, because the memory might never become free. */
+ * may still run one load of each class, unless it lacks memory altogether, because long loads
+ * might keep the rest for hours. */
 #ifndef TG_PARTICIPANT_INGEST_ADMISSION_H
 #define TG_PARTICIPANT_INGEST_ADMISSION_H
 
@@ -26,7 +27,6 @@ enum {
     ADMISSION_TARGET_MS = 1000,         /* more if syncs are slow */
     ADMISSION_CLIENT_TIMEOUT_MS = 6000, /* assumed until a client gives up later */
     ADMISSION_QUEUE_MS_MAX = 300 * 1000,
-    ADMISSION_GUARANTEED_BYTES = 64 * 1024, /* of input; such a load always gets its memory */
     ADMISSION_CLASSES = 5,
     ADMISSION_USERS = 61 /* users whose hashes collide are treated as one */
 };
@@ -38,15 +38,17 @@ enum admission_activity {
     ADMISSION_FINISHING  /* waits only for replicas beyond the quorum, or for its commit */
 };
 
-/* One load. Its owner zeroes it, sets `data`, `user` and `size`, and updates `activity` and
- * `progress` before each tick. */
+/* One load. Its owner zeroes it, sets `data`, `user`, `size` and `memory`, and updates the next three
+ * fields before each tick. */
 struct admission_ticket {
     void *data;
-    uint64_t user; /* from fair_share_user() */
-    uint64_t size; /* input bytes, or 0 if unknown */
+    uint64_t user;   /* from fair_share_user() */
+    uint64_t size;   /* input bytes, or 0 if unknown */
+    uint64_t memory; /* bytes that it is expected to need, or 0 if they are guaranteed */
 
     enum admission_activity activity;
     uint64_t progress; /* bytes read and written */
+    bool lacks_memory; /* its user has too little left even to start it */
 
     enum { TICKET_OUTSIDE, TICKET_QUEUED, TICKET_RUNNING } state; /* may be read */
     /* Private. */
@@ -79,12 +81,13 @@ struct admission {
     uint64_t ticked_ms;
     uint64_t lag_ms;          /* how late ticks are, for lack of CPU; a moving average */
     unsigned queued;          /* loads; may be read */
+    unsigned active;          /* the sum of active_loads; may be read */
     uint64_t free_memory;     /* bytes that loads could still allocate; set it before each tick */
     uint64_t starting_memory; /* bytes that the loads which have just begun may need */
 };
 
-/* Whether a new load has to be queued. `user` and `size` are as in its ticket. */
-bool admission_is_full(const struct admission *admission, uint64_t user, uint64_t size);
+/* Whether a new load has to be queued. */
+bool admission_is_full(const struct admission *admission, const struct admission_ticket *ticket);
 void admission_enqueue(struct admission *admission, struct admission_ticket *ticket,
                        uint64_t now_ms);
 /* Counts a new or queued load as running, even if that exceeds the limit of its class. */

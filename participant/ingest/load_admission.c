@@ -10,12 +10,14 @@
 #include "common/base/fair_share.h"
 
 enum {
-    QUEUED_MS_UNREFUSED = 50 * 1000,      /* the longest delay of a load that must not be refused */
+    QUEUED_MS_UNREFUSED = 50 * 1000, /* the longest delay of a load that must not be refused */
+    GUARANTEED_INPUT_BYTES = LOAD_MEMORY_GUARANTEED / 8,
+    /* Estimates. A larger load works in pieces while memory is short. */
+    COMPRESSION_RATIO = 8,
+    MEMORY_PER_INPUT_BYTE = 4,
+    LARGE_LOAD_MEMORY = 16 * 1024 * 1024,
     FIRST_BUFFERS_BYTES = 4 * 1024 * 1024 /* for an upload of unknown length, even if it is empty */
 };
-
-_Static_assert(8 * ADMISSION_GUARANTEED_BYTES <= LOAD_MEMORY_GUARANTEED,
-               "rows and buffers must fit");
 
 /* A copy is maintenance, which has its own limits.
  * A load of rejected messages would queue behind the load that waits for it. */
@@ -28,8 +30,7 @@ static bool needs_admission(const struct load_request *request)
 static bool must_queue(const struct load *load)
 {
     return needs_admission(&load->request) &&
-           admission_is_full(&load->pipeline.context->admission,
-                             fair_share_user(load->request.user), load->request.size_hint);
+           admission_is_full(&load->pipeline.context->admission, &load->ticket);
 }
 
 /* Flink probes labels with empty loads, and fails if one is refused. An upload of unknown length may be
@@ -79,26 +80,37 @@ static bool may_wait(struct load *load, uint64_t ms)
     return age_ms + ms < MIN(limit_ms, request->options->timeout_ms / 2);
 }
 
-/* Whether the load's user has no memory left, so that the load would fail halfway. */
+static uint64_t expected_memory(const struct load_request *request)
+{
+    const bool is_compressed =
+        request->options->compression != LOAD_PLAIN || request->options->is_parquet;
+    const uint64_t input =
+        MIN(request->size_hint, LARGE_LOAD_MEMORY) * (is_compressed ? COMPRESSION_RATIO : 1);
+
+    if (request->is_empty || request->system || (input > 0 && input <= GUARANTEED_INPUT_BYTES))
+        return 0;
+    return input == 0 ? LARGE_LOAD_MEMORY : MIN(MEMORY_PER_INPUT_BYTE * input, LARGE_LOAD_MEMORY);
+}
+
 static bool lacks_memory(const struct load *load)
 {
     struct memory_budget *memory = load->pipeline.context->memory;
-    const struct load_request *request = &load->request;
     const uint64_t needed =
-        may_be_empty(request) ? (uint64_t)FIRST_BUFFERS_BYTES : LOAD_MEMORY_GUARANTEED;
+        may_be_empty(&load->request) ? (uint64_t)FIRST_BUFFERS_BYTES : LOAD_MEMORY_GUARANTEED;
 
-    return (request->size_hint == 0 || request->size_hint > ADMISSION_GUARANTEED_BYTES) &&
-           !request->is_empty && !request->system &&
-           memory_budget_share(memory, memory_budget_user(memory, fair_share_user(request->user)),
-                               0) <= needed;
+    return load->ticket.memory > 0 && memory_budget_available(memory) <= needed &&
+           memory_budget_share(memory, memory_budget_user(memory, load->ticket.user), 0) <= needed;
 }
 
-/* For a load that is not queued, or no longer. One that may be empty waits instead of failing. */
+/* A load that lacks memory is queued only if it may be empty, or if active loads will free some. */
 static int check_memory(struct load *load)
 {
-    if (may_be_empty(&load->request) || !lacks_memory(load))
+    struct load_context *context = load->pipeline.context;
+
+    if (!load->ticket.lacks_memory || may_be_empty(&load->request) ||
+        (needs_admission(&load->request) && context->admission.active > 0))
         return 0;
-    memory_budget_fail(load->pipeline.context->memory, LOAD_MEMORY_GUARANTEED, &load->pipeline.msg);
+    memory_budget_fail(context->memory, LOAD_MEMORY_GUARANTEED, &load->pipeline.msg);
     return load_pipeline_no_memory(&load->pipeline);
 }
 
@@ -116,14 +128,15 @@ int load_admission_poll(struct load *load)
     if (atomic_load(&pipeline->canceled))
         return fail_overloaded(load, "was queued until its client gave up");
     if (load->ticket.state == TICKET_QUEUED) {
+        load->ticket.lacks_memory = lacks_memory(load);
+        if (check_memory(load) != 0)
+            return TG_NOMEM;
         if (may_wait(load, 0))
             return 0;
         if (may_refuse(load))
             return fail_overloaded(load, "was queued for too long");
         admission_run(&context->admission, &load->ticket);
     }
-    if (lacks_memory(load))
-        return check_memory(load);
     /* The other half of the reserve is for new loads of other users. */
     return context->begun < context->loads_max + fair_share_reserve(context->loads_max) / 2;
 }
@@ -173,6 +186,8 @@ static void tick_admission(void *data)
     for (struct load *load = context->admitted; load != NULL; load = load->next) {
         load->ticket.activity = activity_of(load);
         load->ticket.progress = atomic_load(&load->pipeline.progress);
+        if (load->ticket.state == TICKET_QUEUED)
+            load->ticket.lacks_memory = lacks_memory(load);
     }
     context->admission.free_memory = memory_budget_available(context->memory);
     admission_tick(&context->admission, calls->pace != NULL ? calls->pace(calls->ctx).commit_ms : 0,
@@ -190,8 +205,6 @@ bool load_admission_enter(struct load *load)
         loop_timer_start(context->ticker, ADMISSION_TICK_MS, ADMISSION_TICK_MS);
         tick_admission(context);
     }
-    load->ticket = (struct admission_ticket){
-        .data = load, .user = fair_share_user(load->request.user), .size = load->request.size_hint};
     if (must_queue(load)) {
         admission_enqueue(&context->admission, &load->ticket, load->started_ms);
         context->queued_total++;
@@ -199,7 +212,7 @@ bool load_admission_enter(struct load *load)
     }
     if (needs_admission(&load->request))
         admission_run(&context->admission, &load->ticket);
-    return (context->begun < context->loads_max || !waits_for_slot(load)) && !lacks_memory(load);
+    return context->begun < context->loads_max || !waits_for_slot(load);
 }
 
 void load_admission_leave(struct load *load)
@@ -248,6 +261,11 @@ int load_admission_check(struct load *load)
     struct load_pipeline *pipeline = &load->pipeline;
     struct load_context *context = pipeline->context;
 
+    load->ticket = (struct admission_ticket){.data = load,
+                                             .user = fair_share_user(load->request.user),
+                                             .size = load->request.size_hint,
+                                             .memory = expected_memory(&load->request)};
+    load->ticket.lacks_memory = lacks_memory(load);
     if (pipeline->node == 0)
         return tg_fail(&pipeline->msg, TG_BUSY,
                        DORIS_INTERNAL "node has not joined the cluster yet");
@@ -260,5 +278,5 @@ int load_admission_check(struct load *load)
         return tg_fail(&pipeline->msg, err,
                        DORIS_INTERNAL "too many loads are running on this node; retry later or "
                                       "raise loads_max");
-    return must_queue(load) ? 0 : check_memory(load);
+    return check_memory(load);
 }

@@ -4,9 +4,9 @@
 other requests."""
 
 import contextlib
-import functools
 import gzip
 import json
+import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -244,13 +244,9 @@ def test_load_memory_limit(cluster):
     assert node.memory_kib() < 400 * 1024, f"{node.memory_kib()} KiB"
 
 
-@functools.cache
-def large_rows():
-    return b"".join(b"%d,%s\n" % (i, b"y" * 100) for i in range(80000))
-
-
 def load_large(c, label):
-    return c.load("w", large_rows(), {"column_separator": ",", "label": label})
+    rows = b"".join(b"%d,%s\n" % (i, b"y" * 100) for i in range(80000))
+    return c.load("w", rows, {"column_separator": ",", "label": label})
 
 
 def test_concurrent_loads_share_memory(cluster):
@@ -258,16 +254,22 @@ def test_concurrent_loads_share_memory(cluster):
     c = cluster(1, 1, participant=["loads_memory_bytes=32m", "load_memory_bytes=16m"])
     c.sql("CREATE DATABASE d")
     c.create_table("w", "k INT, v STRING")
-    large_rows()  # so that no upload waits for the interpreter
-    labels = [f"w-{i}" for i in range(tide.scale(8, 16, 24))]
-    with ThreadPoolExecutor(len(labels)) as pool:
-        responses = list(pool.map(lambda label: load_large(c, label), labels))
-    assert {response["Message"] for response in responses} == {"OK"}
-    assert len(c.scan("w", "&columns=k")) == len(labels) * 80000
-    wait_until(
-        "the memory is released",
-        lambda: c.participants[0].metric("tidegate_loads_memory_bytes") == 0,
-    )
+    # A socket holds this whole body, so a slow client cannot make its upload look idle.
+    body = gzip.compress((b"1\t" + b"y" * 100 + b"\n") * 80000)
+    headers = {"Transfer-Encoding": "chunked", "compress_type": "gz"}
+    request = ("PUT", "/api/d/w/_stream_load", headers, tide.chunk(body) + tide.chunk(b""))
+    node = c.participants[0]
+    c.coordinators[0].signal(signal.SIGSTOP)  # so that no load ends before the last has arrived
+    try:
+        loads = [tide.send(node.http, *request) for _ in range(8)]
+        wait_until("some are queued", lambda: node.metric("tidegate_loads_queued_total"))
+    finally:
+        c.coordinators[0].signal(signal.SIGCONT)
+    for sock in loads:
+        with sock:
+            assert read_response(sock).json()["Message"] == "OK"
+    assert len(c.scan("w", "&columns=k")) == len(loads) * 80000
+    wait_until("the memory is released", lambda: node.metric("tidegate_loads_memory_bytes") == 0)
 
 
 def test_normalized_values_are_loaded_in_smaller_batches(cluster):

@@ -241,9 +241,9 @@ def test_idle_uploads_of_one_user_leave_memory_for_others(start):
     assert bob.load(b"2\n" * 100_000)["NumberLoadedRows"] == 100_000
 
     # A chunked upload may be empty, so it waits for memory instead of being refused.
-    headers = {"Transfer-Encoding": "chunked", "label": "empty"}
-    empty = ann.send(node, "PUT", path, headers, tide.chunk(b""))
-    tide.wait_until("it waits", lambda: "queued" in str(c.sql("SHOW PROCESSLIST")))
+    queued = node.metric("tidegate_loads_queued_total")
+    empty = ann.send(node, "PUT", path, {"Transfer-Encoding": "chunked"}, tide.chunk(b""))
+    tide.wait_until("it is queued", lambda: node.metric("tidegate_loads_queued_total") > queued)
     for upload in uploads:
         upload.close()
     assert tide.read_response(empty).json()["Status"] == "Success"

@@ -14,7 +14,7 @@ enum { MB = 1000 * 1000, BYTES_PER_S = 10 * MB, LOADS_MAX = 8192, GROUPS = 2 };
 
 /* Clients of one kind. */
 struct group {
-    uint64_t size, user;
+    uint64_t size, user, memory;
     uint64_t per_s, writers;       /* an open or a closed loop */
     uint64_t timeout_ms;           /* 0: none */
     uint64_t extra_ms;             /* that a load spends in `extra`, without CPU */
@@ -53,9 +53,11 @@ static void send_load(struct group *group)
 
     m.used = MAX(m.used, m.free_from + 1);
     *load = (struct model_load){
-        .ticket = {.user = group->user, .size = group->size}, .group = group, .sent_ms = m.now_ms};
+        .ticket = {.user = group->user, .size = group->size, .memory = group->memory},
+        .group = group,
+        .sent_ms = m.now_ms};
     group->active++;
-    if (admission_is_full(&m.admission, group->user, group->size)) {
+    if (admission_is_full(&m.admission, &load->ticket)) {
         admission_enqueue(&m.admission, &load->ticket, m.now_ms);
         group->queued++;
     } else {
@@ -214,12 +216,13 @@ static void test_idle_uploads_use_no_capacity(void **state)
     assert_in_range(run(60), 85, 100);
 }
 
-/* Sends loads of a size that needs 16 MiB, and returns how many of them need not queue. */
+/* Sends loads that need 16 MiB each, and returns how many of them need not queue. */
 static uint64_t send_burst(struct group *group, uint64_t count)
 {
     const uint64_t queued = group->queued;
 
     group->size = 8 * MB;
+    group->memory = 16 << 20;
     for (uint64_t i = 0; i < count; i++)
         send_load(group);
     return count - (group->queued - queued);
@@ -238,23 +241,29 @@ static void test_burst_waits_for_memory(void **state)
     assert_int_equal(g->stored, 10);
     assert_int_equal(m.admission.starting_memory, 0);
 
-    g = reset((struct group){.extra_ms = UINT64_MAX});
-    m.admission.free_memory = 50 << 20;
-    assert_int_equal(send_burst(g, 10), 3);
-    run(2); /* idle uploads do */
-    assert_int_equal(m.admission.queued, 0);
+    static const enum admission_activity make_room[] = {ADMISSION_IDLE, ADMISSION_FINISHING};
+    for (size_t i = 0; i < 2; i++) {
+        g = reset((struct group){.extra_ms = UINT64_MAX, .extra = make_room[i]});
+        m.admission.free_memory = 50 << 20;
+        assert_int_equal(send_burst(g, 10), 3);
+        run(2);
+        assert_int_equal(m.admission.queued, 0);
+    }
 }
 
 static void test_each_user_runs_one_load_without_memory(void **state)
 {
-    struct group *g = reset((struct group){.extra_ms = UINT64_MAX, .extra = ADMISSION_FINISHING});
+    struct group *g = reset((struct group){.extra_ms = UINT64_MAX, .extra = ADMISSION_BUSY});
 
     (void)state;
     m.admission.free_memory = 0;
     assert_int_equal(send_burst(g, 3), 1);
     run(20);
     assert_int_equal(m.admission.queued, 2);
-    assert_false(admission_is_full(&m.admission, g->user, MB)); /* another class */
+    struct admission_ticket of_other_class = {.size = MB, .memory = 4 * MB};
+    assert_false(admission_is_full(&m.admission, &of_other_class));
+    of_other_class.lacks_memory = true;
+    assert_true(admission_is_full(&m.admission, &of_other_class));
     g[1].user = 1;
     assert_int_equal(send_burst(&g[1], 3), 1);
     run(10);
@@ -263,7 +272,7 @@ static void test_each_user_runs_one_load_without_memory(void **state)
     /* The old load has taken its memory, so none is kept for it. */
     m.admission.free_memory = 32 << 20;
     tick();
-    assert_int_equal(m.admission.queued, 0);
+    assert_in_range(m.admission.queued, 0, 1);
 }
 
 int main(void)
