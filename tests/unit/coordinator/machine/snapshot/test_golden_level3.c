@@ -257,7 +257,7 @@ static void run_rebucket(void)
     APPLY(ACTION_REQUEST,
           .action_request = {.table = table->id, .kind = ACTION_REBUCKET, .buckets = 2});
     APPLY(REBUCKET_STEP, .rebucket = step);
-    APPLY(TRUNCATE_TABLE, .name = {"d", "r"});
+    APPLY(TRUNCATE_TABLE, .name = {.db = "d", .table = "r"});
     publish();
     APPLY(REBUCKET_STEP, .rebucket = step);
     assert_int_equal(state_builder_begin(&b, 1, "d", "r", "awaited", true), 0);
