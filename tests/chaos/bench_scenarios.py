@@ -171,14 +171,18 @@ def overload(run, limit, rows=1000, width=1000, writers=12, send=Clients.load):
     load = partial(send, clients, "t", rows, width)
     impatient = partial(load, timeout=5)
     offer = lambda share: clients.open_loop("write", share * capacity, impatient, retry=False)
-    with together(map(limit, run.cluster.participants)):
+
+    def measure_capacity(seconds):
         with clients.closed_loop("capacity", writers, load):
             sleep(2)
-            period = sleep(run.seconds)  # the first seconds can be twice as fast as the rest
+            period = sleep(seconds)
         clients.wait()
         # By Little's law. Loads end in batches, so a count over a few seconds would be coarse.
         done = clients.between(*period, "capacity")
-        capacity = writers * sum(r.ok for r in done) / sum(r.end - r.begin for r in done)
+        return writers * sum(r.ok for r in done) / sum(r.end - r.begin for r in done)
+
+    with together(map(limit, run.cluster.participants)):
+        capacity = measure_capacity(run.seconds)  # the first seconds can be twice as fast
         with offer(0.5):
             healthy = sleep(HEALTHY_S - 2)
             with offer(2):
@@ -186,8 +190,13 @@ def overload(run, limit, rows=1000, width=1000, writers=12, send=Clients.load):
             sleep(SETTLE_S)
             after = sleep(HEALTHY_S - 2)
         clients.wait()
-    run.report("capacity, loads/s", capacity)
-    run.report("goodput / capacity", clients.rate(begin + 5, end, "write") / capacity, at_least=0.8)
+        # Compaction costs more as the table grows, so the capacity falls even without overload.
+        last_capacity = measure_capacity(run.seconds / 2)
+    goodput = clients.rate(begin + 5, end, "write")
+    run.report("capacity before, loads/s", capacity)
+    run.report("capacity afterwards, loads/s", last_capacity)
+    run.report("goodput / capacity before", goodput / capacity)
+    run.report("goodput / mean capacity", 2 * goodput / (capacity + last_capacity), at_least=0.8)
     later = clients.between(*after, "write")
     run.report(f"failed of {len(later)} from 10 s after it", failures(later), 0)
     report_latency(run, healthy, after, "write")
