@@ -205,7 +205,7 @@ PROBLEM(tablets_too_large, WARNING, 0, "",
     "monitoring.md#large-tablets")
 PROBLEM(overloaded, WARNING, ALARM_OVERLOADED, "TidegateOverloaded",
     "These participants receive loads faster than their disks, CPUs or memory allow, so new loads are queued.",
-    "Send less, or add participants. If the traffic is as usual, check what else uses the disks, CPUs and network.",
+    "Send less, or add participants. If the traffic is as usual, check what else uses the disks, CPUs and network, and whether loads_memory_bytes is too low.",
     "tuning.md#overload")
 PROBLEM(loads_failing, WARNING, ALARM_LOADS_FAILING, "TidegateLoadsFailing",
     "Over 5% of the loads that a participant received in the last two minutes failed, not counting invalid requests and bad rows.",
