@@ -72,7 +72,7 @@ struct repairs {
     /* Replicas that follow loads take turns at their node's clone slots. By index of participant. */
     struct repair_turn {
         uint64_t began_ms; /* a replica whose round began later waits for the next turn */
-        bool has_waiting;  /* a replica was passed over since the cursor was last at the start */
+        bool has_waiting;  /* a replica has found no free slot in this pass of the cursor */
     } turns[NODES_MAX];
     /* Until when a target avoids a source that it could not reach; by index of participant. */
     uint64_t avoid_until_ms[NODES_MAX][NODES_MAX];

@@ -235,7 +235,7 @@ static void test_burst_waits_for_memory(void **state)
     (void)state;
     m.admission.free_memory = 50 << 20;
     assert_int_equal(send_burst(g, 10), 3);
-    run(1); /* a slow leader makes no room */
+    run(1); /* loads that wait for the leader keep their memory */
     assert_int_equal(m.admission.queued, 7);
     run(60);
     assert_int_equal(g->stored, 10);
