@@ -126,6 +126,13 @@ uint64_t memory_account_limit(const struct memory_account *a)
     return limit;
 }
 
+uint64_t memory_available_for_large(struct memory_budget *budget, uint64_t user)
+{
+    if (budget == NULL)
+        return UINT64_MAX;
+    return memory_budget_share(budget, memory_budget_user(budget, user), SPARE_LARGE);
+}
+
 struct memory_account *memory_account_current(void)
 {
     return current;

@@ -56,6 +56,9 @@ struct memory_account *memory_account_current(void);
 size_t memory_account_used(struct memory_account *account);
 /* The lowest limit among the account's budget and its ancestors; UINT64_MAX for NULL. */
 uint64_t memory_account_limit(const struct memory_account *account);
+/* The bytes that an account above its small_bytes could take from `budget` now. They include the
+ * reserve of fair_share.h unless `user` is 0. A NULL budget has no limit. */
+uint64_t memory_available_for_large(struct memory_budget *budget, uint64_t user);
 uint64_t memory_account_user(const struct memory_account *account);
 
 /* If `err` is TG_NOMEM and the account was refused memory, writes the reason to `msg` and returns true. */

@@ -62,11 +62,13 @@ static void set_active(struct admission *admission, struct admission_ticket *tic
 static bool has_memory(const struct admission *admission, const struct admission_ticket *ticket)
 {
     const struct admission_class *class = &admission->classes[class_of(ticket->size)];
+    const uint64_t available =
+        ticket->is_large ? admission->free_for_large : admission->free_memory;
 
     if (ticket->lacks_memory)
         return false;
     return ticket->memory == 0 || class->active_loads[ticket->user % ADMISSION_USERS] == 0 ||
-           admission->starting_memory + ticket->memory <= admission->free_memory;
+           admission->starting_memory + ticket->memory <= available;
 }
 
 /* The limit is rounded to whole loads. Long ones finish too seldom to raise it, so they show room by

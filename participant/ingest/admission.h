@@ -38,13 +38,14 @@ enum admission_activity {
     ADMISSION_FINISHING  /* waits only for replicas beyond the quorum, or for its commit */
 };
 
-/* One load. Its owner zeroes it, sets `data`, `user`, `size` and `memory`, and updates the next three
- * fields before each tick. */
+/* One load. Its owner zeroes it, sets the first group of fields, and updates the second group
+ * before each tick. */
 struct admission_ticket {
     void *data;
     uint64_t user;   /* from fair_share_user() */
     uint64_t size;   /* input bytes, or 0 if unknown */
     uint64_t memory; /* bytes that it is expected to need, or 0 if they are guaranteed */
+    bool is_large;   /* it cannot use the memory that is kept for small requests */
 
     enum admission_activity activity;
     uint64_t progress; /* bytes read and written */
@@ -83,6 +84,7 @@ struct admission {
     unsigned queued;          /* loads; may be read */
     unsigned active;          /* the sum of active_loads; may be read */
     uint64_t free_memory;     /* bytes that loads could still allocate; set it before each tick */
+    uint64_t free_for_large;  /* the part of free_memory that large loads may use; set it too */
     uint64_t starting_memory; /* bytes that the loads which have just begun may need */
 };
 

@@ -98,19 +98,36 @@ static bool lacks_memory(const struct load *load)
     const uint64_t needed =
         may_be_empty(&load->request) ? (uint64_t)FIRST_BUFFERS_BYTES : LOAD_MEMORY_GUARANTEED;
 
+    /* A load of unknown length, or with a lower estimate, may still fit in a small account. */
+    if (load->ticket.memory == LARGE_LOAD_MEMORY && load->request.size_hint > 0)
+        return memory_available_for_large(memory, load->ticket.user) <= LOAD_SMALL_ACCOUNT_BYTES;
     return load->ticket.memory > 0 && memory_budget_available(memory) <= needed &&
            memory_budget_share(memory, memory_budget_user(memory, load->ticket.user), 0) <= needed;
 }
 
-/* A load that lacks memory is queued only if it may be empty, or if active loads will free some. */
+/* Refusing a write of an SQL transaction would lose the transaction's other writes. */
+static bool is_of_sql_transaction(const struct load_request *request)
+{
+    return request->options->join != 0 && request->probe_client == NULL;
+}
+
+/* A load that lacks memory stays queued while active loads will free some, and then for as long as
+ * a running load would wait. */
 static int check_memory(struct load *load)
 {
     struct load_context *context = load->pipeline.context;
+    const struct load_request *request = &load->request;
+    const uint64_t now_ms = clock_monotonic_ms(context->clock);
 
-    if (!load->ticket.lacks_memory || may_be_empty(&load->request) ||
-        (needs_admission(&load->request) && context->admission.active > 0))
+    if (load->memory_deadline_ms == 0 || !load->ticket.lacks_memory ||
+        context->admission.active > 0)
+        load->memory_deadline_ms = now_ms + LOAD_MEMORY_WAIT_MS;
+    if (!load->ticket.lacks_memory || may_be_empty(request))
         return 0;
-    memory_budget_fail(context->memory, LOAD_MEMORY_GUARANTEED, &load->pipeline.msg);
+    if (needs_admission(request) &&
+        (now_ms < load->memory_deadline_ms || is_of_sql_transaction(request)))
+        return 0;
+    memory_budget_fail(context->memory, load->ticket.memory, &load->pipeline.msg);
     return load_pipeline_no_memory(&load->pipeline);
 }
 
@@ -190,6 +207,7 @@ static void tick_admission(void *data)
             load->ticket.lacks_memory = lacks_memory(load);
     }
     context->admission.free_memory = memory_budget_available(context->memory);
+    context->admission.free_for_large = memory_available_for_large(context->memory, 0);
     admission_tick(&context->admission, calls->pace != NULL ? calls->pace(calls->ctx).commit_ms : 0,
                    clock_monotonic_ms(context->clock));
     wake_admitted(context);
@@ -265,6 +283,7 @@ int load_admission_check(struct load *load)
                                              .user = fair_share_user(load->request.user),
                                              .size = load->request.size_hint,
                                              .memory = expected_memory(&load->request)};
+    load->ticket.is_large = load->ticket.memory > LOAD_SMALL_ACCOUNT_BYTES;
     load->ticket.lacks_memory = lacks_memory(load);
     if (pipeline->node == 0)
         return tg_fail(&pipeline->msg, TG_BUSY,

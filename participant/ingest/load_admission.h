@@ -29,10 +29,11 @@ struct load {
     struct load_result result;
     uint64_t started_ms;
     struct admission_ticket ticket;
-    uint64_t writing_ms;        /* when the row pipeline began */
-    uint64_t written_ms;        /* 0 until the rowsets are sealed */
-    uint64_t state_deadline_ms; /* when to stop retrying the current request */
-    bool has_begun;             /* counted in context->begun */
+    uint64_t memory_deadline_ms; /* when a queued load is refused for lack of memory */
+    uint64_t writing_ms;         /* when the row pipeline began */
+    uint64_t written_ms;         /* 0 until the rowsets are sealed */
+    uint64_t state_deadline_ms;  /* when to stop retrying the current request */
+    bool has_begun;              /* counted in context->begun */
     bool report_may_have_applied;
     bool needs_repair;
     bool is_small; /* it may be written on the loop */

@@ -23,9 +23,7 @@
 #include "participant/ingest/small_load.h"
 
 enum {
-    LOAD_SHARE_MIN = 4 * 1024 * 1024, /* memtable bytes, however many loads are active */
-    LOAD_SMALL_BYTES = 4 * 1024 * 1024,
-    LOAD_MEMORY_WAIT_MS = 5000
+    LOAD_SHARE_MIN = 4 * 1024 * 1024 /* memtable bytes, however many loads are active */
 };
 
 int load_pipeline_check(struct load_pipeline *pipeline, struct tg_errmsg *msg)
@@ -534,9 +532,11 @@ static int check_events(struct load_pipeline *pipeline)
 static int write_rows(struct load_pipeline *pipeline)
 {
     const struct load_request *request = pipeline->request;
-    const struct load_file whole = {.body = pipeline->source,
-                                    .compression = pipeline->options->compression,
-                                    .size_hint = pipeline->request->size_hint};
+    /* An empty load must not get the large buffers for compressed input or an unknown length. */
+    const struct load_file whole = {
+        .body = pipeline->source,
+        .compression = request->is_empty ? LOAD_PLAIN : pipeline->options->compression,
+        .size_hint = request->is_empty ? 1 : request->size_hint};
     int err = prepare(pipeline);
 
     if (err == 0 && pipeline->plan.must_scan_keys)
@@ -643,7 +643,7 @@ static struct memory_account *open_account(struct load_pipeline *pipeline)
     return memory_account_open(&(struct memory_account_options){
         .budget = pipeline->context->memory,
         .user = fair_share_user(pipeline->request->user),
-        .small_bytes = LOAD_SMALL_BYTES,
+        .small_bytes = LOAD_SMALL_ACCOUNT_BYTES,
         .guaranteed_bytes = pipeline->on_loop ? SIZE_MAX : LOAD_MEMORY_GUARANTEED,
         .wait_ms = LOAD_MEMORY_WAIT_MS,
         .stop = {&pipeline->canceled, &pipeline->live.stopped}});

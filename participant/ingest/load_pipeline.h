@@ -12,6 +12,8 @@
 #include "participant/ingest/tablet_router.h"
 
 enum {
+    LOAD_MEMORY_WAIT_MS = 5000,
+    LOAD_SMALL_ACCOUNT_BYTES = 4 * 1024 * 1024, /* small_bytes of a load's memory account */
     LOAD_MEMORY_GUARANTEED = 512 * 1024 /* bytes always granted, so that small loads never starve */
 };
 

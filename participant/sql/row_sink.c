@@ -186,9 +186,10 @@ static bool collect(struct row_sink *s)
     return has_result;
 }
 
-static bool start(struct row_sink *s, uint64_t size_hint)
+static bool start(struct row_sink *s, bool has_all_rows)
 {
     const struct sql_table *table = s->options.table;
+    const uint64_t size_hint = has_all_rows ? s->csv.len : 0;
 
     s->request =
         (struct load_request){.db = table->db,
@@ -197,6 +198,7 @@ static bool start(struct row_sink *s, uint64_t size_hint)
                               .options = &s->load_options,
                               .source = &s->source,
                               .size_hint = size_hint,
+                              .is_empty = has_all_rows && size_hint == 0,
                               .expected_table = table->pinned.point.table,
                               .expected_schema = table->pinned.point.schema.id,
                               .has_stored_keys = s->options.has_stored_keys,
@@ -256,7 +258,7 @@ bool row_sink_check_load(struct sql_context *ctx, const struct row_sink_options 
 
 static bool send_rows(struct row_sink *s, bool is_last)
 {
-    if (!s->has_started && !start(s, is_last ? s->csv.len : 0))
+    if (!s->has_started && !start(s, is_last))
         return false;
     for (size_t at = 0; at < s->csv.len; at += BODY_CHUNK_BYTES) {
         const size_t len = MIN(s->csv.len - at, BODY_CHUNK_BYTES);

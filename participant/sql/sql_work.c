@@ -642,6 +642,7 @@ bool sql_work_load_body(struct sql_work *work, struct load_request request, stru
                         "the statement cannot be part of a transaction; turn autocommit on");
     request.source = &source;
     request.size_hint = body.len;
+    request.is_empty = body.len == 0 && request.copy == NULL;
     if (request.copy != NULL) {
         request.copy = copy_rows;
         request.interrupt = interrupt_copy;

@@ -5,6 +5,7 @@ import contextlib
 import json
 import socket
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from selectors import EVENT_READ, DefaultSelector
 
 import pymysql
@@ -80,14 +81,15 @@ def wait_processes(c, *commands):
 def start(cluster):
     with contextlib.ExitStack() as stack:
 
-        def start(participants, *options):
+        def start(participants, *options, with_rows=True):
             c = cluster(1, participants, participant=options)
             c.sql("CREATE DATABASE d")
             c.create_table("t", "k INT")
-            c.create_table("large", "k INT, v STRING")
-            c.load_ok("large", "".join(f"{k}\t{k:0600}\n" for k in range(ROWS)))
-            c.create_table("many", "k INT")
-            c.load_ok("many", b"1\n" * 1_000_000)
+            if with_rows:
+                c.create_table("large", "k INT, v STRING")
+                c.load_ok("large", "".join(f"{k}\t{k:0600}\n" for k in range(ROWS)))
+                c.create_table("many", "k INT")
+                c.load_ok("many", b"1\n" * 1_000_000)
             users = [User(c, name) for name in ("ann", "bob")]
             for user in users:
                 stack.enter_context(user.sockets)
@@ -224,6 +226,61 @@ def test_one_user_cannot_hold_all_slots_and_workers(start):
     tide.wait_until("the reads are queued", lambda: pins() == 9)
     c.sql(f"KILL {max(row['Id'] for row in processes(c.sql('SHOW PROCESSLIST')))}")
     assert pins() == 8
+
+
+def hold_memory(user, node, total):
+    """Starts idle uploads until loads use `total` bytes, and returns their sockets. Each upload is
+    so small that its memory is guaranteed, so none waits or fails."""
+    uploads, headers = [], {"Content-Length": 60_000, "Expect": "100-continue", "where": "k > 0"}
+    while node.metric("tidegate_loads_memory_bytes") < total:
+        uploads.append(user.send(node, "PUT", "/api/d/t/_stream_load", headers))
+        assert uploads[-1].recv(100).startswith(b"HTTP/1.1 100")
+    return uploads
+
+
+@pytest.mark.long
+def test_large_load_does_not_begin_in_the_memory_of_small_ones(start):
+    c, ann, _ = start(1, "loads_memory_bytes=32m", with_rows=False)
+    node = c.participants[0]
+    hold_memory(ann, node, 28 << 20)
+    headers = {"Content-Length": 8 << 20, "Expect": "100-continue", "label": "large"}
+    large = ann.send(node, "PUT", "/api/d/t/_stream_load", headers)
+    assert "memory limit exceeded" in tide.read_response(large).json()["Message"]
+    assert c.load_state("large") == "UNKNOWN"
+    assert ann.load(b"2\n")["NumberLoadedRows"] == 1
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["empty load", "empty overwrite", "generated key", "commit"])
+def test_full_memory_does_not_refuse(start, kind):
+    c, ann, _ = start(1, "loads_memory_bytes=16m", with_rows=False)
+    c.create_table("a", "k BIGINT NOT NULL AUTO_INCREMENT, v STRING", key="UNIQUE")
+    c.sql("GRANT ALTER_PRIV, DROP_PRIV ON d.* TO ann")
+    node = c.participants[0]
+    with ann.connect() as db:
+        db.autocommit(True)
+        if kind == "commit":
+            db.begin()
+            db.query(f"INSERT INTO d.a(v) VALUES ('{'x' * 70_000}')")
+        uploads = hold_memory(ann, node, 16 << 20)
+        if kind == "empty load":
+            assert ann.load(b"")["Message"] == "OK"
+            assert ann.load(b"", compress_type="gz")["Message"] == "OK"
+        elif kind == "empty overwrite":
+            db.query("INSERT OVERWRITE TABLE d.a SELECT * FROM d.a")
+        elif kind == "generated key":
+            db.begin()
+            db.query("INSERT INTO d.a(v) VALUES ('x')")
+            db.commit()
+        else:
+            with ThreadPoolExecutor() as pool:
+                commit = pool.submit(db.commit)
+                tide.wait_until("it is queued", lambda: node.metric("tidegate_loads_queued"))
+                assert "memory limit exceeded" in ann.load(b"2\n" * 40_000)["Message"]
+                for upload in uploads:
+                    upload.close()
+                commit.result()
+    assert len(c.scan("a")) == (0 if kind.startswith("empty") else 1)
 
 
 @pytest.mark.long

@@ -275,6 +275,20 @@ static void test_each_user_runs_one_load_without_memory(void **state)
     assert_in_range(m.admission.queued, 0, 1);
 }
 
+static void test_large_load_leaves_the_memory_of_small_ones(void **state)
+{
+    struct admission admission = {.free_memory = 256 * MB, .free_for_large = 16 * MB};
+    struct admission_ticket first = {.memory = 16 * MB, .is_large = true}, second = first;
+    const struct admission_ticket small = {.memory = MB};
+
+    (void)state;
+    admission_run(&admission, &first);
+    assert_true(admission_is_full(&admission, &second));
+    assert_false(admission_is_full(&admission, &small));
+    admission.free_for_large = 32 * MB;
+    assert_false(admission_is_full(&admission, &second));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -286,6 +300,7 @@ int main(void)
         cmocka_unit_test(test_idle_uploads_use_no_capacity),
         cmocka_unit_test(test_burst_waits_for_memory),
         cmocka_unit_test(test_each_user_runs_one_load_without_memory),
+        cmocka_unit_test(test_large_load_leaves_the_memory_of_small_ones),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

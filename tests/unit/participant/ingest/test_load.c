@@ -16,6 +16,7 @@
 
 #include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
+#include "participant/ingest/load_pipeline.h"
 #include "tests/lib/fake_clock.h"
 #include "tests/lib/fake_load_world.h"
 #include "tests/lib/load_fixture.h"
@@ -110,6 +111,20 @@ static void test_low_memory_flushes_segments(void **state)
     teardown(&f);
 }
 
+struct memory_wait {
+    struct fixture *f;
+    struct loop_timer *timer;
+};
+
+static void end_memory_wait(void *data)
+{
+    struct memory_wait *wait = data;
+
+    assert_int_equal(wait->f->context.admission.queued, 1);
+    fake_clock_advance_ms(&wait->f->clock, LOAD_MEMORY_WAIT_MS);
+    loop_timer_close(wait->timer);
+}
+
 /* Other loads have exhausted the node's memory limit. */
 static void test_memory_limit(void **state)
 {
@@ -123,6 +138,8 @@ static void test_memory_limit(void **state)
     /* Memory that another user holds does not keep the load out. */
     assert_int_equal(load(&f, "", buf_cstr(&body)), LOAD_SUCCESS);
     atomic_store(&memory_budget_user(&f.memory, fair_share_user("root"))->used, f.memory.limit);
+    struct memory_wait wait = {&f, loop_timer_open(f.context.loop, end_memory_wait, &wait)};
+    loop_timer_start(wait.timer, 0, 0);
     assert_int_equal(load(&f, "", buf_cstr(&body)), LOAD_FAIL);
     assert_non_null(strstr(f.result.message, "[INTERNAL_ERROR]memory limit exceeded"));
     assert_int_equal(atomic_load(&f.context.memory_refusals), 1);
