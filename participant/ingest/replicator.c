@@ -18,11 +18,12 @@
 #include "common/proto/message.h"
 
 enum {
-    PIECES_FIRST = 16,                 /* initial capacity of a message's piece list */
-    SEAL_HEAD_BYTES = 2 * 1024 * 1024, /* approximate limit on rowset metadata per message */
-    BLOCK_REF_BYTES = 160,             /* estimated encoded metadata per block */
-    REQUEST_BYTES = 8 * 1024,          /* counted per queued message, which bounds their number */
-    NO_LINK = UINT16_MAX               /* marks a vacant replica slot */
+    PIECES_FIRST = 16,                  /* initial capacity of a message's piece list */
+    SEAL_HEAD_BYTES = 2 * 1024 * 1024,  /* approximate limit on rowset metadata per message */
+    BLOCK_REF_BYTES = 160,              /* estimated encoded metadata per block */
+    REQUEST_BYTES = 8 * 1024,           /* counted per queued message, which bounds their number */
+    IN_FLIGHT_MAX = RPC_CALLS_MAX / 16, /* messages of rows per link */
+    NO_LINK = UINT16_MAX                /* marks a vacant replica slot */
 };
 _Static_assert((int)NODES_MAX <= NO_LINK, "the index of a link must differ from NO_LINK");
 
@@ -527,7 +528,18 @@ static void note_backlog(struct progress *progress, const struct link *link, uin
                                 latency_group_usual(&others));
 }
 
-/* Waits until the link's backlog is below the limit. Drops a link that makes no progress, or that is slow and
+/* A connection fails calls beyond its limits, and all loads share it. Each load may still have one message in
+ * flight, so that small loads do not wait. Requires the lock. */
+static bool is_backlogged(const struct replicator *r, const struct link *link)
+{
+    if (link->in_flight == 0)
+        return false;
+    return link->backlog >= r->backlog_bytes || link->in_flight >= IN_FLIGHT_MAX ||
+           peer_monitor_state(r->progress->monitor, link->node).queued_bytes >=
+               RPC_QUEUED_BYTES_MAX / 2;
+}
+
+/* Waits until the link's backlog is below its limits. Drops a link that makes no progress, or that is slow and
  * not needed. */
 static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_errmsg *msg)
 {
@@ -537,7 +549,7 @@ static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_e
     int err = 0;
 
     pthread_mutex_lock(&progress->lock);
-    while (err == 0 && link->err == 0 && link->backlog >= r->backlog_bytes) {
+    while (err == 0 && link->err == 0 && is_backlogged(r, link)) {
         if (link->backlog < before) {
             before = link->backlog;
             began = clock_monotonic_ms(r->options.clock);

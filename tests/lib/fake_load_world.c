@@ -221,6 +221,12 @@ static int take_message(struct fake_load_world *w, node_id node,
     return 0;
 }
 
+static void hold(struct fake_load_world *w, struct held request)
+{
+    TG_CHECK(w->held_count < sizeof w->held / sizeof w->held[0]);
+    w->held[w->held_count++] = request;
+}
+
 static void call_store(void *ctx, const struct msg_replicate *message, struct slice payload,
                        void (*done)(void *data, int err), void *data)
 {
@@ -230,7 +236,7 @@ static void call_store(void *ctx, const struct msg_replicate *message, struct sl
     int err = take_message(w, 1, message, payload);
     bool silent = w->silent[1];
     if (silent)
-        w->held[w->held_count++] = (struct held){.done = done, .data = data};
+        hold(w, (struct held){.done = done, .data = data});
     pthread_mutex_unlock(&w->lock);
     if (!silent)
         done(data, err);
@@ -260,7 +266,7 @@ static void call_peer(void *ctx, struct peer_call *call)
                               .message = ""};
     bool silent = w->silent[call->node];
     if (silent)
-        w->held[w->held_count++] = (struct held){.peer_done = call->done, .data = call->data};
+        hold(w, (struct held){.peer_done = call->done, .data = call->data});
     pthread_mutex_unlock(&w->lock);
     msg_replicate_close(&message);
     buf_close(&call->header);

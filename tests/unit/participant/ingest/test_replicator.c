@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/knob.h"
 #include "tests/lib/fake_load_world.h"
 
 enum { BUCKETS = 4, PIECE = 1000 };
@@ -172,6 +173,39 @@ static void test_large_content_is_split(void **state)
     check_sealed(&f, 7);
     assert_true(f.world.messages[2] >= 8);
     assert_int_equal(f.world.bulk_messages[2], f.world.messages[2]);
+    teardown(&f);
+}
+
+/* The limit on bytes alone would let small messages exceed the calls of a connection. */
+static void test_messages_in_flight_are_bounded(void **state)
+{
+    struct fixture f;
+    struct tg_errmsg msg = {0};
+    (void)state;
+    setup(&f, false);
+    f.world.silent[3] = true;
+    knobs_drawn[KNOB_REPLICATOR_MESSAGE_BYTES] = 128;
+    const int err = put(&f, 0, 128 * 2 * RPC_CALLS_MAX, &msg);
+    knobs_drawn[KNOB_REPLICATOR_MESSAGE_BYTES] = 0;
+    assert_int_equal(err, 0);
+    assert_int_equal(f.world.messages[2], 2 * RPC_CALLS_MAX);
+    assert_in_range(f.world.messages[3], 1, RPC_CALLS_MAX / 2);
+    teardown(&f);
+}
+
+static void test_load_waits_while_others_fill_the_connection(void **state)
+{
+    struct fixture f;
+    struct tg_errmsg msg = {0};
+    (void)state;
+    setup(&f, false);
+    f.world.silent[3] = true;
+    f.stop_after = 1;
+    peer_monitor_follow(&f.monitor, 1, &(struct peer_verdict){.node = 3}, 1);
+    peer_monitor_queue(&f.monitor, 3, RPC_QUEUED_BYTES_MAX / 2);
+    assert_int_equal(put(&f, 0, REPLICATOR_MESSAGE_BYTES, &msg), 0);
+    assert_int_equal(put(&f, 0, REPLICATOR_MESSAGE_BYTES, &msg), TG_CANCELED);
+    assert_int_equal(f.world.messages[3], 1);
     teardown(&f);
 }
 
@@ -443,6 +477,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replicas_get_identical_bytes),
         cmocka_unit_test(test_large_content_is_split),
+        cmocka_unit_test(test_messages_in_flight_are_bounded),
+        cmocka_unit_test(test_load_waits_while_others_fill_the_connection),
         cmocka_unit_test(test_held_pieces_are_never_sent),
         cmocka_unit_test(test_stalled_replica_is_dropped),
         cmocka_unit_test(test_straggler_wait_is_bounded),
