@@ -539,6 +539,23 @@ static bool is_backlogged(const struct replicator *r, const struct link *link)
                RPC_QUEUED_BYTES_MAX / 2;
 }
 
+/* Whether a tablet would have no quorum without the link. Requires the lock. */
+static bool is_needed(const struct replicator *r, struct link *link)
+{
+    TG_CHECK(link->err == 0);
+    link->err = TG_TIMEOUT;
+    const bool needed = !has_quorums(r, UNRESPONSIVE, false);
+    link->err = 0;
+    return needed;
+}
+
+/* Dropping a needed link fails the load, so that link gets as much time as for a seal. Requires the lock. */
+static bool has_stalled(const struct replicator *r, struct link *link, uint64_t waited_ms)
+{
+    return waited_ms > REPLICATOR_SEAL_MS ||
+           (waited_ms > REPLICATOR_SLOW_MS && !is_needed(r, link));
+}
+
 /* Waits until the link's backlog is below its limits. Drops a link that makes no progress, or that is slow and
  * not needed. */
 static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_errmsg *msg)
@@ -557,7 +574,7 @@ static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_e
         const uint64_t waited_ms = clock_monotonic_ms(r->options.clock) - began;
         choose_awaited(r, waited_ms);
         note_backlog(progress, link, waited_ms);
-        if (waited_ms > REPLICATOR_SLOW_MS || link->speed > progress->awaited) {
+        if (has_stalled(r, link, waited_ms) || link->speed > progress->awaited) {
             link->err = TG_TIMEOUT;
             break;
         }

@@ -20,9 +20,9 @@
 enum {
     REPLICATOR_MESSAGE_BYTES = 1024 * 1024,      /* payload size that triggers a send */
     REPLICATOR_BACKLOG_BYTES = 16 * 1024 * 1024, /* bytes in flight per node */
-    REPLICATOR_SLOW_MS = 10000,      /* a node whose full backlog stalls this long is dropped */
+    REPLICATOR_SLOW_MS = 10000,      /* wait for a stalled backlog that no quorum needs */
     REPLICATOR_CALL_MS = 60000,      /* timeout of one request to a peer */
-    REPLICATOR_SEAL_MS = 30000,      /* total wait for seal acknowledgments */
+    REPLICATOR_SEAL_MS = 30000,      /* wait for all seals, or a stalled backlog that is needed */
     REPLICATOR_GRACE_MS = 3000,      /* wait for stragglers once every tablet has a quorum */
     REPLICATOR_SHORT_GRACE_MS = 200, /* for an unresponsive node, which may have just returned */
     REPLICATOR_SLOW_QUEUE_BYTES =

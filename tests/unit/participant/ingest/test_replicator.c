@@ -209,6 +209,25 @@ static void test_load_waits_while_others_fill_the_connection(void **state)
     teardown(&f);
 }
 
+static void test_needed_replica_may_stall_for_longer(void **state)
+{
+    (void)state;
+    for (int is_needed = 0; is_needed <= 1; is_needed++) {
+        const uint64_t limit_ms = is_needed ? REPLICATOR_SEAL_MS : REPLICATOR_SLOW_MS;
+        struct fixture f;
+        struct tg_errmsg msg = {0};
+
+        setup(&f, is_needed);
+        f.world.silent[3] = true;
+        for (int i = 0; i < 3; i++)
+            assert_int_equal(put(&f, 0, REPLICATOR_MESSAGE_BYTES, &msg), 0);
+        const uint64_t began = now_us;
+        assert_int_equal(put(&f, 0, PIECE, &msg), is_needed ? TG_QUORUM : 0);
+        assert_in_range((now_us - began) / 1000, limit_ms, limit_ms + 2000);
+        teardown(&f);
+    }
+}
+
 static void test_held_pieces_are_never_sent(void **state)
 {
     struct fixture f;
@@ -479,6 +498,7 @@ int main(void)
         cmocka_unit_test(test_large_content_is_split),
         cmocka_unit_test(test_messages_in_flight_are_bounded),
         cmocka_unit_test(test_load_waits_while_others_fill_the_connection),
+        cmocka_unit_test(test_needed_replica_may_stall_for_longer),
         cmocka_unit_test(test_held_pieces_are_never_sent),
         cmocka_unit_test(test_stalled_replica_is_dropped),
         cmocka_unit_test(test_straggler_wait_is_bounded),
