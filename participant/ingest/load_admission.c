@@ -98,8 +98,10 @@ static bool lacks_memory(const struct load *load)
     const uint64_t needed =
         may_be_empty(&load->request) ? (uint64_t)FIRST_BUFFERS_BYTES : LOAD_MEMORY_GUARANTEED;
 
-    /* A load of unknown length, or with a lower estimate, may still fit in a small account. */
-    if (load->ticket.memory == LARGE_LOAD_MEMORY && load->request.size_hint > 0)
+    /* A load of unknown length, or with a lower estimate, may still fit in a small account.
+     * A load that is never queued begins, and then waits for memory. */
+    if (load->ticket.memory == LARGE_LOAD_MEMORY && load->request.size_hint > 0 &&
+        needs_admission(&load->request))
         return memory_available_for_large(memory, load->ticket.user) <= LOAD_SMALL_ACCOUNT_BYTES;
     return load->ticket.memory > 0 && memory_budget_available(memory) <= needed &&
            memory_budget_share(memory, memory_budget_user(memory, load->ticket.user), 0) <= needed;

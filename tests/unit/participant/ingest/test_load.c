@@ -16,6 +16,7 @@
 
 #include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
+#include "participant/ingest/load_admission.h"
 #include "participant/ingest/load_pipeline.h"
 #include "tests/lib/fake_clock.h"
 #include "tests/lib/fake_load_world.h"
@@ -150,6 +151,34 @@ static void test_memory_limit(void **state)
     assert_int_equal(load(&f, "", buf_cstr(&body)), LOAD_SUCCESS);
     assert_int_equal(atomic_load(&f.memory.used), 0);
     buf_close(&body);
+    teardown(&f);
+}
+
+static void ignore_stop(struct live_request *request)
+{
+    (void)request;
+}
+
+/* Such a load is never queued, and refusing it would also fail the good rows of its batch. */
+static void test_load_of_rejected_messages_begins_with_little_memory(void **state)
+{
+    struct fixture f;
+    struct load_options options = {
+        .join = 1, .compression = LOAD_PLAIN, .commit_options.of_rejected = true};
+    struct load l = {.request = {.user = "root", .options = &options, .size_hint = 4 << 20}};
+    (void)state;
+    setup(&f, KEY_DUPLICATE, 1, "k INT", 1);
+    l.pipeline = (struct load_pipeline){.context = &f.context,
+                                        .request = &l.request,
+                                        .options = &options,
+                                        .result = &l.result,
+                                        .node = 1,
+                                        .live.on_stop = ignore_stop};
+    const uint64_t used = f.memory.limit / 8 * 7; /* the rest is for small requests */
+    atomic_store(&f.memory.used, used);
+    atomic_store(&memory_budget_user(&f.memory, fair_share_user("root"))->used, used);
+    assert_int_equal(load_admission_check(&l), 0);
+    live_requests_end(f.live, &l.pipeline.live);
     teardown(&f);
 }
 
@@ -725,6 +754,7 @@ int main(void)
         cmocka_unit_test(test_rows_are_routed_by_key),
         cmocka_unit_test(test_low_memory_flushes_segments),
         cmocka_unit_test(test_memory_limit),
+        cmocka_unit_test(test_load_of_rejected_messages_begins_with_little_memory),
         cmocka_unit_test(test_max_filter_ratio),
         cmocka_unit_test(test_bad_row_is_counted_and_logged),
         cmocka_unit_test(test_zero_tolerance_stops_early),
