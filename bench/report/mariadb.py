@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """MariaDB with a system-versioned table that fits in its buffer pool."""
 
+import shutil
 import subprocess
+from pathlib import Path
 
 from datasets import HISTORY_VALUES
 from harness import drive, expect, output, wait_until
@@ -24,6 +26,10 @@ class MariaDB:
         directory = run.server_directory("mariadb")
         # Without its system tables, the server would look for them in every query.
         install = "mariadb-install-db", "--no-defaults", "--auth-root-authentication-method=normal"
+        # The installer looks for its files in /usr, even if scripts/setup has unpacked it elsewhere.
+        unpacked = Path(shutil.which(install[0])).parents[1] / "unpacked/usr"
+        if unpacked.is_dir():
+            install += (f"--basedir={unpacked}",)
         output(*install, "--skip-test-db", f"--datadir={directory}", **run.as_server())
         files = f"--datadir={directory}", "--socket=socket", "--pid-file=pid"
         run.serve(SERVER, *SETTINGS.split(), *files, f"--port={self.port}")
