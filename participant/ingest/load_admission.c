@@ -99,7 +99,7 @@ static bool lacks_memory(const struct load *load)
         may_be_empty(&load->request) ? (uint64_t)FIRST_BUFFERS_BYTES : LOAD_MEMORY_GUARANTEED;
 
     /* A load of unknown length, or with a lower estimate, may still fit in a small account.
-     * A load that is never queued begins, and then waits for memory. */
+     * A load that is never queued would be refused here, so it needs only its guaranteed memory. */
     if (load->ticket.memory == LARGE_LOAD_MEMORY && load->request.size_hint > 0 &&
         needs_admission(&load->request))
         return memory_available_for_large(memory, load->ticket.user) <= LOAD_SMALL_ACCOUNT_BYTES;
