@@ -107,14 +107,15 @@ def test_invalid_options(program, tmp_path):
         assert all(cause in output for cause in causes), output
 
 
-def test_cli_errors(c):
+def test_cli_errors(c, tmp_path):
+    (tmp_path / "unrelated").touch()
     url = f"--url {c.address()}"
     for command, status, cause in [
         ("", 2, ""),
         ("dance", 2, ""),
         ("cluster start", 2, ""),
         ("cluster stop --dir /nowhere", 1, "/nowhere"),
-        ("cluster start --dir /usr", 1, "not empty"),
+        (f"cluster start --dir {shlex.quote(str(tmp_path))}", 1, "not empty"),
         ("sql --url 127.0.0.1:1 'SHOW DATABASES'", 1, "127.0.0.1:1"),
         (f"load --raw --url nonsense d.t {shlex.quote(__file__)}", 1, ""),
         ("load --raw d.t /nowhere", 1, ""),
