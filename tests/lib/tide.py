@@ -176,11 +176,13 @@ DEFAULTS = ["disk_reserve_bytes=1m", "drain_s=0"]
 
 def is_running(pid):
     try:
-        state = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0]
-        # The main thread can be a zombie while other threads still hold files and ports.
-        return state not in "ZX" or len(os.listdir(f"/proc/{pid}/task")) > 1
+        fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
     except (FileNotFoundError, ProcessLookupError):
         return False
+    # The main thread can be a zombie while other threads still hold files and ports. Use the
+    # kernel's count, because a listing of /proc/PID/task can omit threads while others exit.
+    state, threads = fields[0], int(fields[17])
+    return state not in "ZX" or threads > 1
 
 
 class Ports:
@@ -625,7 +627,12 @@ class Cluster:
                 node.start(wait=False)
 
     def log_tails(self, lines=12):
-        return "".join(f"---- {node}\n{node.log_tail(lines)}\n" for node in self.nodes())
+        def state(node):  # a crash may leave nothing in the log
+            if node.alive():
+                return "running"
+            return f"exit status {node.child.returncode}" if node.child else "not running"
+
+        return "".join(f"---- {n} ({state(n)})\n{n.log_tail(lines)}\n" for n in self.nodes())
 
     # ---- cluster state ----
 
