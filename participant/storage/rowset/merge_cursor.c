@@ -373,10 +373,14 @@ static void prime(struct merge_cursor *c)
 static int prime_single_key(struct merge_cursor *c, struct tg_errmsg *msg)
 {
     uint64_t hash = checksum64(c->plan.from.data, c->plan.from.len);
+    uint64_t older_rows = 0;
 
     c->primed = true;
+    for (uint32_t i = 0; i < c->run_count; i++)
+        older_rows += c->runs[i].reader->meta->rows;
     for (uint32_t i = c->run_count; i-- > 0;) {
-        int err = run_cursor_find(&c->runs[i], hash, c->decoder, msg);
+        older_rows -= c->runs[i].reader->meta->rows;
+        int err = run_cursor_find(&c->runs[i], hash, older_rows, c->decoder, msg);
 
         if (err != 0)
             return err;

@@ -724,13 +724,16 @@ int run_cursor_skip_to(struct run_cursor *run, struct slice key, struct buf *scr
     return err;
 }
 
-int run_cursor_find(struct run_cursor *run, uint64_t hash, struct block_decoder *decoder,
-                    struct tg_errmsg *msg)
+int run_cursor_find(struct run_cursor *run, uint64_t hash, uint64_t older_rows,
+                    struct block_decoder *decoder, struct tg_errmsg *msg)
 {
+    /* A part's filter costs a read from disk, which is wasted if the part has the key. A part with
+     * over two thirds of the rows that are left to search probably does. */
+    const bool uses_filters = !run->is_part || run->reader->meta->rows <= 2 * older_rows;
     int err = 0;
 
     while (err == 0 && run_cursor_move(run) && !run->loaded) {
-        if (rowset_reader_excludes(run->reader, run->block, hash, &run->scratch))
+        if (uses_filters && rowset_reader_excludes(run->reader, run->block, hash, &run->scratch))
             skip_blocks(run, run->block + 1, true);
         else if ((err = load_block(run, decoder, msg)) == 0)
             rowset_reader_add_filter(run->reader, run->block, run->vectors, run->plan->key_count);

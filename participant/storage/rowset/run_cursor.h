@@ -136,9 +136,10 @@ bool run_cursor_move(struct run_cursor *run);
  * TG_NOMEM. */
 int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg);
 /* For a range of one complete key, whose checksum64 is `hash`: moves and loads up to its first row.
- * run->loaded then tells whether there is one. Uses and builds key filters. Errors as above. */
-int run_cursor_find(struct run_cursor *run, uint64_t hash, struct block_decoder *decoder,
-                    struct tg_errmsg *msg);
+ * run->loaded then tells whether there is one. Uses and builds key filters. `older_rows` estimates the
+ * rows that the caller would search next, and affects only the cost. Errors as for run_cursor_load. */
+int run_cursor_find(struct run_cursor *run, uint64_t hash, uint64_t older_rows,
+                    struct block_decoder *decoder, struct tg_errmsg *msg);
 /* Moves forward to the first row at or above `key`, but loads no block that starts above it. If
  * run->loaded is then false, the run lacks the key. Errors as above. */
 int run_cursor_skip_to(struct run_cursor *run, struct slice key, struct buf *scratch,

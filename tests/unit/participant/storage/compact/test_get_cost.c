@@ -185,6 +185,29 @@ static void test_cold_get_reads_one_block_of_any_number_of_runs(void **state)
     }
 }
 
+static void test_filter_is_not_read_for_a_part_with_most_rows(void **state)
+{
+    static const uint32_t rows[] = {ROWS, 3 * ROWS, 3 * ROWS};
+    static const uint64_t blocks_read[] = {1, 2, 2};
+
+    (void)state;
+    for (uint32_t i = 0; i < 3; i++) {
+        load(i, i, rows[i]);
+        compact(i, 1, rows[i], ROWS_PER_BLOCK);
+        assert_int_equal(get(0, i + 1, 10 * STRIDE - 1), 0);
+        assert_int_equal(blocks.read, blocks_read[i]);
+    }
+}
+
+/* Moves inputs[0] to inputs[1], after a part of larger keys, so that gets read its filters. */
+static void add_older_part(uint32_t rows)
+{
+    load(2, 100 * ROWS * STRIDE, rows);
+    compact(2, 1, rows, ROWS_PER_BLOCK);
+    inputs[1] = inputs[0];
+    inputs[0] = inputs[2];
+}
+
 static void test_blocks_of_the_tail_are_soon_skipped(void **state)
 {
     (void)state;
@@ -211,10 +234,11 @@ static void test_filters_stay_aligned_after_copied_blocks(void **state)
     load(1, ROWS * STRIDE + 1, ROWS);
     compact(1, 1, ROWS, ROWS_PER_BLOCK);
     compact(0, 2, 3 * ROWS, ROWS_PER_BLOCK);
+    add_older_part(2 * ROWS);
     for (uint32_t row = 0; row < 2 * ROWS; row += 20) {
-        assert_int_equal(get(0, 1, row * STRIDE), 1);
-        assert_int_equal(get(0, 1, row * STRIDE + 1), row >= ROWS);
-        assert_int_equal(get(0, 1, row * STRIDE + 2), 0);
+        assert_int_equal(get(0, 2, row * STRIDE), 1);
+        assert_int_equal(get(0, 2, row * STRIDE + 1), row >= ROWS);
+        assert_int_equal(get(0, 2, row * STRIDE + 2), 0);
         read[row / ROWS] += blocks.read;
     }
     assert_int_equal(read[0], ROWS / 20);
@@ -278,9 +302,10 @@ static void test_corrupt_filter_is_ignored_and_dropped_with_its_part(void **stat
     compact(0, 1, ROWS, 100);
     store_key_block(&damage.key, TABLET, inputs[0].rowset, key_filter_offset(0));
     assert_int_equal(store_writer_run(writer, true, 1, invert, &damage), 0);
+    add_older_part(ROWS);
     for (uint32_t row = 0; row < ROWS; row++)
-        assert_int_equal(get(0, 1, row * STRIDE), 1);
-    assert_int_equal(run_store_drop(fixture->store, &(struct run_key){TABLET, inputs[0].rowset}, 1),
+        assert_int_equal(get(0, 2, row * STRIDE), 1);
+    assert_int_equal(run_store_drop(fixture->store, &(struct run_key){TABLET, inputs[1].rowset}, 1),
                      0);
     assert_int_equal(store_writer_run(writer, true, 1, invert, &damage), TG_NOT_FOUND);
     assert_int_equal(metric_value(cache_metrics_register("samples").bytes), 0);
@@ -293,6 +318,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_uncached_index_costs_the_same_at_any_size),
         TEST(test_cold_get_reads_one_block_of_any_number_of_runs),
+        TEST(test_filter_is_not_read_for_a_part_with_most_rows),
         TEST(test_blocks_of_the_tail_are_soon_skipped),
         TEST(test_filters_stay_aligned_after_copied_blocks),
         TEST(test_corrupt_index_fails_only_the_gets_that_use_it),
