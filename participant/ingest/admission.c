@@ -20,6 +20,9 @@ enum {
     CLIENT_PROBE_MS = 1000, /* to learn that a client has gone, also through a relay */
     PROBE_MS = 250,         /* between loads beyond the limit, while none waits long */
     OVERLOADED_MS = 5000,
+    /* An upload counts as receiving while it keeps this rate and makes no longer pause. */
+    RECEIVING_BYTES_PER_MS = 8,
+    RECEIVING_PAUSE_MS = 2000,
     /* In multiples of the target time. */
     AVERAGE_TARGETS = 2,
     COUNTED_TARGETS = 5 /* after which a load makes room, since it may run for hours */
@@ -202,6 +205,23 @@ static uint64_t lateness_of(uint64_t tick_ms)
     return tick_ms - MIN(tick_ms, ADMISSION_TICK_MS);
 }
 
+static void update_receiving(struct admission_ticket *ticket, uint64_t tick_ms)
+{
+    const uint64_t bytes = ticket->progress - ticket->last_progress;
+    const uint64_t ms = ticket->receiving_ms + bytes / RECEIVING_BYTES_PER_MS;
+
+    ticket->receiving_ms = MIN(ms - MIN(ms, tick_ms), RECEIVING_PAUSE_MS);
+    ticket->last_progress = ticket->progress;
+}
+
+/* Whether a large upload is still receiving its first step, during which its buffers grow. One of
+ * unknown size does not count, because it may be a stream that sends little for hours. */
+static bool is_growing(const struct admission_ticket *ticket)
+{
+    return ticket->is_large && ticket->receiving_ms > 0 &&
+           ticket->progress < MIN(ticket->size, STEP_BYTES);
+}
+
 /* Returns the longest wait of a busy load. One that is alone waits for no other. */
 static uint64_t measure(struct admission *admission, struct admission_class *class,
                         uint64_t tick_ms, uint64_t target_ms)
@@ -216,6 +236,7 @@ static uint64_t measure(struct admission *admission, struct admission_class *cla
             t->step_ms = 0;
         }
         t->run_ms += tick_ms;
+        update_receiving(t, tick_ms);
         const bool is_beginning = t->activity == ADMISSION_BEGINNING;
         const bool is_idle = t->activity == ADMISSION_IDLE || is_beginning;
         const bool is_young = t->run_ms < COUNTED_TARGETS * target_ms;
@@ -225,7 +246,8 @@ static uint64_t measure(struct admission *admission, struct admission_class *cla
         /* Loads that wait for the leader would all take their memory when it responds. An older
          * load has taken its memory, which free_memory then reflects. */
         const bool is_working = t->idle_ms <= idle_ms && t->activity != ADMISSION_FINISHING;
-        set_active(admission, t, is_working || (is_beginning && is_young), is_young);
+        set_active(admission, t, is_working || (is_beginning && is_young) || is_growing(t),
+                   is_young || is_growing(t));
         /* What an idle load waits for may have arrived while the event loop had no CPU. */
         if (t->activity == ADMISSION_BUSY || (is_idle && t->is_counted)) {
             t->step_ms += t->activity == ADMISSION_BUSY ? tick_ms : lateness_of(tick_ms);

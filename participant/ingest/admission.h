@@ -15,7 +15,8 @@
  * Loads are also queued while the free memory does not cover both them and those that have just
  * begun. Otherwise a burst would begin all at once, and fail halfway for lack of memory. Each user
  * may still run one load of each class, unless it lacks memory altogether, because long loads
- * might keep the rest for hours. */
+ * might keep the rest for hours. A slow upload of known size counts as having just begun until its
+ * first megabytes have arrived, or until its client stops sending. */
 #ifndef TG_PARTICIPANT_INGEST_ADMISSION_H
 #define TG_PARTICIPANT_INGEST_ADMISSION_H
 
@@ -60,6 +61,8 @@ struct admission_ticket {
     uint64_t probed_age_ms;
     uint64_t run_ms, idle_ms;
     uint64_t step_ms, step_start; /* time spent busy since `progress` was step_start */
+    uint64_t last_progress;       /* at the previous tick */
+    uint64_t receiving_ms;        /* how much longer it counts as receiving without new bytes */
     struct admission_ticket *prev, *next;
 };
 

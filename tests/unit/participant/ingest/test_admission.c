@@ -289,6 +289,34 @@ static void test_large_load_leaves_the_memory_of_small_ones(void **state)
     assert_false(admission_is_full(&admission, &second));
 }
 
+/* For how many seconds an upload that waits for its client keeps another out of the memory. */
+static uint64_t reserved_seconds(uint64_t size, uint64_t bytes_per_s, uint64_t sending_s)
+{
+    struct admission admission = {.free_memory = 256 * MB, .free_for_large = 16 * MB};
+    struct admission_ticket first = {.size = size, .memory = 16 * MB, .is_large = true};
+    const struct admission_ticket second = first;
+    uint64_t now_ms = 0;
+
+    first.activity = ADMISSION_IDLE;
+    admission_run(&admission, &first);
+    while (admission_is_full(&admission, &second) && now_ms < 1000 * 1000) {
+        now_ms += ADMISSION_TICK_MS;
+        first.progress = bytes_per_s * MIN(now_ms, sending_s * 1000) / 1000;
+        admission_tick(&admission, 0, now_ms);
+    }
+    return now_ms / 1000;
+}
+
+static void test_slow_upload_keeps_its_memory_reserved(void **state)
+{
+    (void)state;
+    assert_int_equal(reserved_seconds(100 * MB, 16 * 1024, 1000), 256); /* the first 4 MiB */
+    assert_int_equal(reserved_seconds(2 * MB, MB / 8, 1000), 16);       /* the whole body */
+    assert_int_equal(reserved_seconds(100 * MB, MB / 8, 10), 12);       /* the client stops */
+    assert_int_equal(reserved_seconds(100 * MB, 1000, 1000), 0);        /* it sends too little */
+    assert_int_equal(reserved_seconds(0, MB / 8, 1000), 0);             /* the size is unknown */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -301,6 +329,7 @@ int main(void)
         cmocka_unit_test(test_burst_waits_for_memory),
         cmocka_unit_test(test_each_user_runs_one_load_without_memory),
         cmocka_unit_test(test_large_load_leaves_the_memory_of_small_ones),
+        cmocka_unit_test(test_slow_upload_keeps_its_memory_reserved),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
