@@ -3,6 +3,7 @@
 #include "participant/ingest/admission.h"
 
 #include <stddef.h>
+#include <string.h>
 #include <sys/param.h>
 #include <utlist.h>
 
@@ -23,6 +24,7 @@ enum {
     /* An upload counts as receiving while it keeps this rate and makes no longer pause. */
     RECEIVING_BYTES_PER_MS = 8,
     RECEIVING_PAUSE_MS = 2000,
+    GROWING_MS_MAX = ADMISSION_QUEUE_MS_MAX / 5, /* so that queued loads outlast a reservation */
     /* In multiples of the target time. */
     AVERAGE_TARGETS = 2,
     COUNTED_TARGETS = 5 /* after which a load makes room, since it may run for hours */
@@ -62,16 +64,24 @@ static void set_active(struct admission *admission, struct admission_ticket *tic
     admission->starting_memory += ticket->is_starting ? ticket->memory : 0;
 }
 
+/* An upload of unknown size may be a stream that sends little for hours. */
+static bool is_known_large(const struct admission_ticket *ticket)
+{
+    return ticket->is_large && ticket->size > 0;
+}
+
 static bool has_memory(const struct admission *admission, const struct admission_ticket *ticket)
 {
     const struct admission_class *class = &admission->classes[class_of(ticket->size)];
     const uint64_t available =
         ticket->is_large ? admission->free_for_large : admission->free_memory;
+    const uint64_t growing =
+        is_known_large(ticket) ? admission->growing_memory[ticket->user % ADMISSION_USERS] : 0;
 
     if (ticket->lacks_memory)
         return false;
     return ticket->memory == 0 || class->active_loads[ticket->user % ADMISSION_USERS] == 0 ||
-           admission->starting_memory + ticket->memory <= available;
+           admission->starting_memory + growing + ticket->memory <= available;
 }
 
 /* The limit is rounded to whole loads. Long ones finish too seldom to raise it, so they show room by
@@ -205,21 +215,17 @@ static uint64_t lateness_of(uint64_t tick_ms)
     return tick_ms - MIN(tick_ms, ADMISSION_TICK_MS);
 }
 
-static void update_receiving(struct admission_ticket *ticket, uint64_t tick_ms)
+/* Whether a large load's input keeps arriving, however often the load has to wait for it. Call once
+ * per tick. */
+static bool update_receiving(struct admission_ticket *ticket, uint64_t tick_ms)
 {
     const uint64_t bytes = ticket->progress - ticket->last_progress;
     const uint64_t ms = ticket->receiving_ms + bytes / RECEIVING_BYTES_PER_MS;
 
     ticket->receiving_ms = MIN(ms - MIN(ms, tick_ms), RECEIVING_PAUSE_MS);
     ticket->last_progress = ticket->progress;
-}
-
-/* Whether a large upload is still receiving its first step, during which its buffers grow. One of
- * unknown size does not count, because it may be a stream that sends little for hours. */
-static bool is_growing(const struct admission_ticket *ticket)
-{
-    return ticket->is_large && ticket->receiving_ms > 0 &&
-           ticket->progress < MIN(ticket->size, STEP_BYTES);
+    return is_known_large(ticket) && ticket->receiving_ms > 0 &&
+           ticket->activity != ADMISSION_FINISHING;
 }
 
 /* Returns the longest wait of a busy load. One that is alone waits for no other. */
@@ -236,7 +242,7 @@ static uint64_t measure(struct admission *admission, struct admission_class *cla
             t->step_ms = 0;
         }
         t->run_ms += tick_ms;
-        update_receiving(t, tick_ms);
+        const bool is_receiving = update_receiving(t, tick_ms);
         const bool is_beginning = t->activity == ADMISSION_BEGINNING;
         const bool is_idle = t->activity == ADMISSION_IDLE || is_beginning;
         const bool is_young = t->run_ms < COUNTED_TARGETS * target_ms;
@@ -246,8 +252,11 @@ static uint64_t measure(struct admission *admission, struct admission_class *cla
         /* Loads that wait for the leader would all take their memory when it responds. An older
          * load has taken its memory, which free_memory then reflects. */
         const bool is_working = t->idle_ms <= idle_ms && t->activity != ADMISSION_FINISHING;
-        set_active(admission, t, is_working || (is_beginning && is_young) || is_growing(t),
-                   is_young || is_growing(t));
+        const bool is_active = is_working || (is_beginning && is_young);
+        set_active(admission, t, is_active || is_receiving, is_active && is_young);
+        if (is_receiving && !t->is_starting && t->progress < STEP_BYTES &&
+            t->run_ms < GROWING_MS_MAX)
+            admission->growing_memory[t->user % ADMISSION_USERS] += t->memory;
         /* What an idle load waits for may have arrived while the event loop had no CPU. */
         if (t->activity == ADMISSION_BUSY || (is_idle && t->is_counted)) {
             t->step_ms += t->activity == ADMISSION_BUSY ? tick_ms : lateness_of(tick_ms);
@@ -269,6 +278,7 @@ void admission_tick(struct admission *admission, uint64_t commit_ms, uint64_t no
         has_loads |= admission->classes[i].running != NULL;
     admission->lag_ms = (7 * admission->lag_ms + (has_loads ? lateness_of(tick_ms) : 0)) / 8;
     admission->ticked_ms = now_ms;
+    memset(admission->growing_memory, 0, sizeof admission->growing_memory);
     for (unsigned i = 0; i < ADMISSION_CLASSES; i++) {
         struct admission_class *class = &admission->classes[i];
         const uint64_t commits = i == class_of(SMALL_BYTES) ? COMMITS_PER_SMALL : COMMITS_PER_LOAD;

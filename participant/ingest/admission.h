@@ -15,8 +15,11 @@
  * Loads are also queued while the free memory does not cover both them and those that have just
  * begun. Otherwise a burst would begin all at once, and fail halfway for lack of memory. Each user
  * may still run one load of each class, unless it lacks memory altogether, because long loads
- * might keep the rest for hours. A slow upload of known size counts as having just begun until its
- * first megabytes have arrived, or until its client stops sending. */
+ * might keep the rest for hours.
+ *
+ * The buffers of a slow upload grow while its first megabytes arrive. If its size is known and large,
+ * its memory stays reserved meanwhile. That delays only the large loads of the same user, because a
+ * client could otherwise reserve all memory by sending little. */
 #ifndef TG_PARTICIPANT_INGEST_ADMISSION_H
 #define TG_PARTICIPANT_INGEST_ADMISSION_H
 
@@ -89,6 +92,8 @@ struct admission {
     uint64_t free_memory;     /* bytes that loads could still allocate; set it before each tick */
     uint64_t free_for_large;  /* the part of free_memory that large loads may use; set it too */
     uint64_t starting_memory; /* bytes that the loads which have just begun may need */
+    uint64_t
+        growing_memory[ADMISSION_USERS]; /* bytes reserved for slow uploads, as of the last tick */
 };
 
 /* Whether a new load has to be queued. */

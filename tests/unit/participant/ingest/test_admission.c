@@ -289,19 +289,31 @@ static void test_large_load_leaves_the_memory_of_small_ones(void **state)
     assert_false(admission_is_full(&admission, &second));
 }
 
-/* For how many seconds an upload that waits for its client keeps another out of the memory. */
-static uint64_t reserved_seconds(uint64_t size, uint64_t bytes_per_s, uint64_t sending_s)
+/* An upload that waits for its client, and a load that arrives after it. */
+struct slow_case {
+    uint64_t size, kib_per_s, sending_s, free_mb;
+    uint64_t next_user, next_size;
+    uint64_t queued_s; /* expected of the next load */
+};
+
+static uint64_t queued_seconds(const struct slow_case *c)
 {
-    struct admission admission = {.free_memory = 256 * MB, .free_for_large = 16 * MB};
-    struct admission_ticket first = {.size = size, .memory = 16 * MB, .is_large = true};
-    const struct admission_ticket second = first;
+    struct admission admission = {.free_memory = 256 * MB, .free_for_large = c->free_mb * MB};
+    struct admission_ticket slow = {.size = c->size, .memory = 16 * MB, .is_large = true};
+    struct admission_ticket next = {
+        .user = c->next_user, .size = c->next_size, .memory = 16 * MB, .is_large = true};
+    struct admission_ticket busy = next; /* a user's only load of a class would not wait */
     uint64_t now_ms = 0;
 
-    first.activity = ADMISSION_IDLE;
-    admission_run(&admission, &first);
-    while (admission_is_full(&admission, &second) && now_ms < 1000 * 1000) {
+    slow.activity = ADMISSION_IDLE;
+    admission_run(&admission, &slow);
+    busy.activity = ADMISSION_BUSY;
+    busy.memory = 1;
+    if (next.user != slow.user || next.size != slow.size)
+        admission_run(&admission, &busy);
+    while (admission_is_full(&admission, &next) && now_ms < 1000 * 1000) {
         now_ms += ADMISSION_TICK_MS;
-        first.progress = bytes_per_s * MIN(now_ms, sending_s * 1000) / 1000;
+        slow.progress = c->kib_per_s * 1024 * MIN(now_ms, c->sending_s * 1000) / 1000;
         admission_tick(&admission, 0, now_ms);
     }
     return now_ms / 1000;
@@ -309,12 +321,21 @@ static uint64_t reserved_seconds(uint64_t size, uint64_t bytes_per_s, uint64_t s
 
 static void test_slow_upload_keeps_its_memory_reserved(void **state)
 {
+    enum { SIZE = 100 * MB };
+    static const struct slow_case cases[] = {
+        {SIZE, 128, 100, 20, 0, SIZE, 32},  /* until 4 MiB have arrived */
+        {SIZE, 16, 100, 20, 0, SIZE, 60},   /* for at most a minute */
+        {SIZE, 128, 10, 20, 0, SIZE, 12},   /* until the client stops */
+        {SIZE, 128, 100, 10, 0, SIZE, 102}, /* the next does not fit beside it */
+        {SIZE, 1, 100, 20, 0, SIZE, 0},     /* the client sends too little */
+        {0, 128, 100, 20, 0, 0, 0},         /* the size is unknown */
+        {SIZE, 128, 100, 20, 0, 0, 0},      /* the size of the next is unknown */
+        {SIZE, 128, 100, 20, 1, SIZE, 0},   /* the next is another user's */
+    };
+
     (void)state;
-    assert_int_equal(reserved_seconds(100 * MB, 16 * 1024, 1000), 256); /* the first 4 MiB */
-    assert_int_equal(reserved_seconds(2 * MB, MB / 8, 1000), 16);       /* the whole body */
-    assert_int_equal(reserved_seconds(100 * MB, MB / 8, 10), 12);       /* the client stops */
-    assert_int_equal(reserved_seconds(100 * MB, 1000, 1000), 0);        /* it sends too little */
-    assert_int_equal(reserved_seconds(0, MB / 8, 1000), 0);             /* the size is unknown */
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        assert_int_equal(queued_seconds(&cases[i]), cases[i].queued_s);
 }
 
 int main(void)
