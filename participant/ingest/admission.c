@@ -21,7 +21,7 @@ enum {
     CLIENT_PROBE_MS = 1000, /* to learn that a client has gone, also through a relay */
     PROBE_MS = 250,         /* between loads beyond the limit, while none waits long */
     OVERLOADED_MS = 5000,
-    /* An upload counts as receiving while it keeps this rate and makes no longer pause. */
+    /* The lowest rate and the longest pause of an upload that counts as receiving. */
     RECEIVING_BYTES_PER_MS = 8,
     RECEIVING_PAUSE_MS = 2000,
     GROWING_MS_MAX = ADMISSION_QUEUE_MS_MAX / 5, /* so that queued loads outlast a reservation */

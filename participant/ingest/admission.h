@@ -19,7 +19,8 @@
  *
  * The buffers of a slow upload grow while its first megabytes arrive. If its size is known and large,
  * its memory stays reserved meanwhile. That delays only the large loads of the same user, because a
- * client could otherwise reserve all memory by sending little. */
+ * client could otherwise reserve all memory by sending little. Such an upload is not idle for as long
+ * as it receives, so loads for which too little memory is free wait for it as for a fast one. */
 #ifndef TG_PARTICIPANT_INGEST_ADMISSION_H
 #define TG_PARTICIPANT_INGEST_ADMISSION_H
 
@@ -92,8 +93,8 @@ struct admission {
     uint64_t free_memory;     /* bytes that loads could still allocate; set it before each tick */
     uint64_t free_for_large;  /* the part of free_memory that large loads may use; set it too */
     uint64_t starting_memory; /* bytes that the loads which have just begun may need */
-    uint64_t
-        growing_memory[ADMISSION_USERS]; /* bytes reserved for slow uploads, as of the last tick */
+    /* Bytes reserved for slow uploads, as of the last tick. */
+    uint64_t growing_memory[ADMISSION_USERS];
 };
 
 /* Whether a new load has to be queued. */

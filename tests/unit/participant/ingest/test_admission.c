@@ -338,6 +338,26 @@ static void test_slow_upload_keeps_its_memory_reserved(void **state)
         assert_int_equal(queued_seconds(&cases[i]), cases[i].queued_s);
 }
 
+static void test_slow_upload_delays_no_small_load_and_none_once_it_is_stored(void **state)
+{
+    struct admission admission = {.free_memory = 20 * MB, .free_for_large = 20 * MB};
+    struct admission_ticket slow = {.size = 4 * MB, .memory = 16 * MB, .is_large = true};
+    const struct admission_ticket large = slow, small = {.size = MB, .memory = 5 * MB};
+    uint64_t now_ms = 0;
+
+    (void)state;
+    admission_run(&admission, &slow);
+    slow.progress = MB;
+    while (now_ms < 1000)
+        admission_tick(&admission, 0, now_ms += ADMISSION_TICK_MS);
+    assert_int_equal(admission.active, 1);
+    assert_true(admission_is_full(&admission, &large));
+    assert_false(admission_is_full(&admission, &small));
+    slow.activity = ADMISSION_FINISHING;
+    admission_tick(&admission, 0, now_ms + ADMISSION_TICK_MS);
+    assert_false(admission_is_full(&admission, &large));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -351,6 +371,7 @@ int main(void)
         cmocka_unit_test(test_each_user_runs_one_load_without_memory),
         cmocka_unit_test(test_large_load_leaves_the_memory_of_small_ones),
         cmocka_unit_test(test_slow_upload_keeps_its_memory_reserved),
+        cmocka_unit_test(test_slow_upload_delays_no_small_load_and_none_once_it_is_stored),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -199,7 +199,8 @@ static void test_filter_is_not_read_for_a_part_with_most_rows(void **state)
     }
 }
 
-/* Moves inputs[0] to inputs[1], after a part of larger keys, so that gets read its filters. */
+/* A part with most of the rows is searched without its filters. To have those of inputs[0] read,
+ * this moves it to inputs[1], after a part of larger keys. */
 static void add_older_part(uint32_t rows)
 {
     load(2, 100 * ROWS * STRIDE, rows);
@@ -301,8 +302,10 @@ static void test_corrupt_filter_is_ignored_and_dropped_with_its_part(void **stat
     load(0, 0, ROWS);
     compact(0, 1, ROWS, 100);
     store_key_block(&damage.key, TABLET, inputs[0].rowset, key_filter_offset(0));
-    assert_int_equal(store_writer_run(writer, true, 1, invert, &damage), 0);
     add_older_part(ROWS);
+    assert_int_equal(get(0, 2, 1), 0);
+    assert_int_equal(blocks.read, 0);
+    assert_int_equal(store_writer_run(writer, true, 1, invert, &damage), 0);
     for (uint32_t row = 0; row < ROWS; row++)
         assert_int_equal(get(0, 2, row * STRIDE), 1);
     assert_int_equal(run_store_drop(fixture->store, &(struct run_key){TABLET, inputs[1].rowset}, 1),
