@@ -254,8 +254,7 @@ static uint64_t measure(struct admission *admission, struct admission_class *cla
         const bool is_working = t->idle_ms <= idle_ms && t->activity != ADMISSION_FINISHING;
         const bool is_active = is_working || (is_beginning && is_young);
         set_active(admission, t, is_active || is_receiving, is_active && is_young);
-        if (is_receiving && !t->is_starting && t->progress < STEP_BYTES &&
-            t->run_ms < GROWING_MS_MAX)
+        if (is_receiving && !t->is_starting && t->run_ms < GROWING_MS_MAX)
             admission->growing_memory[t->user % ADMISSION_USERS] += t->memory;
         /* What an idle load waits for may have arrived while the event loop had no CPU. */
         if (t->activity == ADMISSION_BUSY || (is_idle && t->is_counted)) {

@@ -17,8 +17,8 @@
  * may still run one load of each class, unless it lacks memory altogether, because long loads
  * might keep the rest for hours.
  *
- * The buffers of a slow upload grow while its first megabytes arrive. If its size is known and large,
- * its memory stays reserved meanwhile. That delays only the large loads of the same user, because a
+ * The buffers of a slow upload grow as its rows arrive. If its size is known and large,
+ * its memory stays reserved for a minute. That delays only the large loads of the same user, because a
  * client could otherwise reserve all memory by sending little. Such an upload is not idle for as long
  * as it receives, so loads for which too little memory is free wait for it as for a fast one. */
 #ifndef TG_PARTICIPANT_INGEST_ADMISSION_H

@@ -323,8 +323,8 @@ static void test_slow_upload_keeps_its_memory_reserved(void **state)
 {
     enum { SIZE = 100 * MB };
     static const struct slow_case cases[] = {
-        {SIZE, 128, 100, 20, 0, SIZE, 32},  /* until 4 MiB have arrived */
-        {SIZE, 16, 100, 20, 0, SIZE, 60},   /* for at most a minute */
+        {SIZE, 128, 100, 20, 0, SIZE, 60},  /* for at most one minute */
+        {SIZE, 16, 100, 20, 0, SIZE, 60},   /* at a low rate too */
         {SIZE, 128, 10, 20, 0, SIZE, 12},   /* until the client stops */
         {SIZE, 128, 100, 10, 0, SIZE, 102}, /* the next does not fit beside it */
         {SIZE, 1, 100, 20, 0, SIZE, 0},     /* the client sends too little */
