@@ -250,7 +250,8 @@ static uint64_t measure(struct admission *admission, struct admission_class *cla
         t->idle_ms = is_idle ? t->idle_ms + tick_ms : 0;
         set_counted(class, t, t->idle_ms <= idle_ms && is_young);
         /* Loads that wait for the leader would all take their memory when it responds. An older
-         * load has taken its memory, which free_memory then reflects. */
+         * load has taken its memory, which free_memory then reflects, but may still grow while
+         * it receives. */
         const bool is_working = t->idle_ms <= idle_ms && t->activity != ADMISSION_FINISHING;
         const bool is_active = is_working || (is_beginning && is_young);
         set_active(admission, t, is_active || is_receiving, is_active && is_young);
