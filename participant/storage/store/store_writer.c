@@ -40,7 +40,8 @@ struct store_writer {
     pthread_cond_t work;
     struct store_work *first;
     struct store_work **last;
-    uint64_t bytes; /* of queued and running work items */
+    uint64_t bytes;            /* of queued and running work items */
+    uint64_t background_bytes; /* a part of `bytes` */
     struct store_waiter *waiters;
     uint64_t ahead_bytes; /* of the work items that precede the oldest waiter */
     struct store_work *deferred;
@@ -334,12 +335,15 @@ static bool is_full(const struct store_writer *writer)
 
 static void complete_batch(struct store_writer *writer, struct store_work *batch)
 {
-    uint64_t bytes = 0;
-    for (struct store_work *work = batch; work != NULL; work = work->next)
+    uint64_t bytes = 0, background_bytes = 0;
+    for (struct store_work *work = batch; work != NULL; work = work->next) {
         bytes += work->bytes;
+        background_bytes += work->is_background ? work->bytes : 0;
+    }
     pthread_mutex_lock(&writer->lock);
     TG_CHECK(writer->bytes >= bytes);
     writer->bytes -= bytes;
+    writer->background_bytes -= background_bytes;
     struct store_waiter *waiters = NULL;
     /* Small loads do not wait for capacity, and could keep the queue above its pace forever. */
     writer->ahead_bytes -= MIN(writer->ahead_bytes, bytes);
@@ -454,6 +458,7 @@ int store_writer_submit(struct store_writer *writer, struct store_work *work)
         *writer->last = work;
         writer->last = &work->next;
         writer->bytes += work->bytes;
+        writer->background_bytes += work->is_background ? work->bytes : 0;
     }
     pthread_mutex_unlock(&writer->lock);
     if (err == 0) /* after unlocking, or the writer would wake up only to wait for the lock */
@@ -483,7 +488,8 @@ bool store_writer_can_defer(struct store_writer *writer, size_t bytes)
     pthread_mutex_lock(&writer->lock);
     /* Deferred work items go first and in one transaction, and their bytes are written twice. On a disk
      * that is short of bandwidth, more of them would starve the queue. */
-    const bool keeps_up = writer->deferred_bytes + writer->bytes < writer->pace.batch_bytes / 2;
+    const bool keeps_up = writer->deferred_bytes + writer->bytes - writer->background_bytes <
+                          writer->pace.batch_bytes / 2;
     pthread_mutex_unlock(&writer->lock);
     return keeps_up && store_writer_has_space(writer, bytes);
 }
@@ -562,8 +568,9 @@ static int run(struct store_writer *writer, struct run_work *self)
 int store_writer_run(struct store_writer *writer, bool essential, size_t bytes,
                      int (*apply)(void *data, struct lmdb_txn *txn), void *data)
 {
-    struct run_work self = {
-        .work = {.bytes = bytes, .essential = essential}, .apply = apply, .data = data};
+    struct run_work self = {.work = {.bytes = bytes, .essential = essential, .is_background = true},
+                            .apply = apply,
+                            .data = data};
     return run(writer, &self);
 }
 

@@ -24,6 +24,7 @@ struct store_work {
     size_t bytes;        /* estimated write size */
     bool essential;      /* frees space or completes committed work, so it may use the reserves */
     bool needs_deferred; /* fails rather than run before an earlier deferred work item */
+    bool is_background;  /* as of compaction; see store_writer_can_defer */
     /* Runs on the writer thread, in a transaction shared with other work items. If it returns an
      * error, it must either have changed nothing or have set txn->err. With txn->err set, the
      * transaction is aborted and each of its work items is applied again separately. */
@@ -54,7 +55,9 @@ void store_writer_gather(struct store_writer *writer, uint64_t ms);
 /* Whether there is ample space for a work item of this size, as of the last transaction, and no
  * deferred one is failing. Does not block. */
 bool store_writer_has_space(struct store_writer *writer, size_t bytes);
-/* Whether store_writer_has_space holds, and the writer keeps up with its work. Does not block. */
+/* Whether store_writer_has_space holds, and the writer keeps up with its work. Background work
+ * items do not count: there is at most one for each thread, and they would make loads wait for a whole
+ * commit whenever compaction catches up. Does not block. */
 bool store_writer_can_defer(struct store_writer *writer, size_t bytes);
 /* Queues a work item that must not be lost and need not commit for delay_ms. Deferred work items
  * are essential and are applied in order at the start of the next transaction. If they cannot be
@@ -78,7 +81,7 @@ struct store_waiter {
 /* Registers the waiter and returns true if the queue is full. Otherwise `ready` is not called. */
 bool store_writer_wait_capacity(struct store_writer *writer, struct store_waiter *waiter);
 
-/* Submits a work item and blocks until it is durable. See struct store_work for the arguments. */
+/* Submits a background work item and blocks until it is durable. See struct store_work for the arguments. */
 int store_writer_run(struct store_writer *writer, bool essential, size_t bytes,
                      int (*apply)(void *data, struct lmdb_txn *txn), void *data);
 

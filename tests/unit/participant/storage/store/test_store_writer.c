@@ -442,7 +442,9 @@ static void test_nothing_is_deferred_ahead_of_a_long_queue(void **state)
     init_work(&items[0], fixture, &gate, 0);
     init_work(&items[1], fixture, &gate, 1);
     items[0].holds = true;
-    items[1].work.bytes = STORE_WRITER_BATCH_BYTES / 2;
+    items[0].work.is_background = true; /* so it does not count */
+    items[1].work.essential = true;     /* or the full queue would refuse it */
+    items[0].work.bytes = items[1].work.bytes = STORE_WRITER_BATCH_BYTES / 2;
     assert_int_equal(store_writer_submit(fixture->writer, &items[0].work), 0);
     gate_wait_entered(&gate);
     const bool before = store_writer_can_defer(fixture->writer, 100);
