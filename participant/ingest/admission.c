@@ -12,9 +12,12 @@ enum {
     MEDIUM_BYTES = 256 * 1024,
     STEP_BYTES = 4 * 1024 * 1024, /* a larger load has the target time for each such part */
     WEIGHT_UNKNOWN = 512 * 1024,
-    SPARE_BYTES = 512 * 1024, /* of a limit, beyond what was finished; lets it grow */
-    COMMITS_PER_LOAD = 10,    /* three in sequence, each after the one in progress, and a margin */
-    COMMITS_PER_SMALL = 4,    /* likewise, for a load that needs only one */
+    /* A limit exceeds what was finished by the lower of these, which lets it grow. The excess of
+     * all participants waits in the stores, so a high one would delay the recovery from overload. */
+    SPARE_BYTES = 512 * 1024,
+    SPARE_LOADS = 4,
+    COMMITS_PER_LOAD = 10, /* three in sequence, each after the one in progress, and a margin */
+    COMMITS_PER_SMALL = 4, /* likewise, for a load that needs only one */
     TICK_MS_MAX = 400,
     LAG_FACTOR = 8,         /* a commit, or the arrival of a chunk, needs the CPU several times */
     IDLE_MS = 250,          /* after which an idle load makes room */
@@ -91,7 +94,8 @@ static bool has_room(const struct admission_class *class)
     return !class->is_limited || class->calm_ms >= ADMISSION_TARGET_MS + PROBE_MS ||
            class->running_bytes == 0 ||
            class->running_bytes + weight_of(class->running) / 2 <
-               (uint64_t) class->finished_bytes + SPARE_BYTES;
+               (uint64_t) class->finished_bytes +
+                   MIN(SPARE_BYTES, SPARE_LOADS * weight_of(class->running));
 }
 
 bool admission_is_full(const struct admission *admission, const struct admission_ticket *ticket)

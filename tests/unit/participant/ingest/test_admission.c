@@ -155,6 +155,17 @@ static void test_limit_is_rounded_to_whole_loads(void **state)
     }
 }
 
+/* Each load takes three times the target, as when other participants fill the stores' queues. */
+static void test_few_small_loads_run_beyond_those_that_finish(void **state)
+{
+    struct group *g = reset((struct group){
+        .size = 10000, .per_s = 40, .timeout_ms = 5000, .extra_ms = 3000, .extra = ADMISSION_BUSY});
+
+    (void)state;
+    run(60);
+    assert_in_range(g->active - m.admission.queued, 4, 12);
+}
+
 static void test_patient_writers_do_not_starve(void **state)
 {
     struct group *g = reset((struct group){.size = MB, .writers = 64});
@@ -363,6 +374,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_goodput_and_recovery),
         cmocka_unit_test(test_limit_is_rounded_to_whole_loads),
+        cmocka_unit_test(test_few_small_loads_run_beyond_those_that_finish),
         cmocka_unit_test(test_patient_writers_do_not_starve),
         cmocka_unit_test(test_others_pass_a_flood),
         cmocka_unit_test(test_what_is_not_overload),
