@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An account takes memory from its budget in steps, so that most allocations touch no shared counter.
- * Waiters poll: they are few, and releasing memory stays free of locks that requests share.
+ * Waiters poll, less often if they are many, so that releasing memory stays free of locks that requests share.
  *
  * Each budget knows how much its waiters hold. A waiter that would not fit even after all other accounts
- * had closed gives up, which breaks every cycle of waiters within a node. */
+ * had closed gives up, which breaks every cycle of waiters within a node.
+ *
+ * Accounts that may borrow need not give up. One borrows only while all the others together owe at most
+ * borrow_bytes. The last one that borrowed can therefore always borrow the rest of its own borrow_bytes,
+ * finish, and free its memory. This is the safe state of Dijkstra's banker's algorithm (EWD 108). */
 #include "common/base/memory_account.h"
 
 #include <pthread.h>
@@ -16,6 +20,14 @@
 
 enum { STEP_BYTES = 64 * 1024, POLL_MS = 10, STUCK_POLLS_MAX = 1000, CROWDED_POLLS = 200 };
 
+enum {
+    WAITERS_PER_POLL = 32, /* on average, at most this many wake in each POLL_MS */
+    /* A borrower takes this much more than it needs, and keeps up to BORROWER_FLOOR_MAX. Freed memory then lets a few
+     * accounts finish, instead of giving each waiter too little. */
+    BORROWER_EXTRA_BYTES = 2 * 1024 * 1024,
+    BORROWER_FLOOR_MAX = 8 * 1024 * 1024
+};
+
 /* The sixteenths of each budget that a charge leaves free. */
 enum { SPARE_GUARANTEED = 0, SPARE_SMALL = 1, SPARE_LARGE = 2, SPARE_RESERVE = 4 };
 
@@ -25,8 +37,9 @@ struct memory_account {
     pthread_mutex_t lock;     /* protects the fields below; never held while waiting */
     size_t used;              /* by all charges */
     size_t taken;             /* from the budget; at least `used` */
-    size_t floor;             /* the reserve, once it is taken */
-    size_t charges; /* and runs that refer to the account, which is freed after the last */
+    size_t borrowed; /* the part of `taken` that is charged only to the budget's ancestors */
+    size_t floor;    /* the part of `taken` that is kept even if unused */
+    size_t charges;  /* and runs that refer to the account, which is freed after the last */
     bool closed;
     bool refused;
     struct tg_errmsg refusal;
@@ -57,6 +70,21 @@ static void set_taken(struct memory_account *a, size_t taken)
     a->taken = taken;
 }
 
+/* Repays borrowed memory first. Requires the lock. */
+static void release_to(struct memory_account *a, size_t taken)
+{
+    struct memory_budget *budget = a->options.budget;
+    const size_t repaid = MIN(a->borrowed, a->taken - taken);
+
+    if (repaid > 0) {
+        memory_budget_release(budget->parent, repaid);
+        atomic_fetch_sub(&budget->borrowed, repaid);
+        a->borrowed -= repaid;
+    }
+    memory_budget_release(budget, a->taken - taken - repaid);
+    set_taken(a, taken);
+}
+
 static void unlock(struct memory_account *a)
 {
     const bool unused = a->closed && a->charges == 0;
@@ -74,8 +102,7 @@ void memory_account_close(struct memory_account *a)
         return;
     TG_CHECK(a != current);
     pthread_mutex_lock(&a->lock);
-    memory_budget_release(a->options.budget, a->taken);
-    set_taken(a, 0);
+    release_to(a, 0);
     a->closed = true;
     unlock(a);
 }
@@ -205,10 +232,72 @@ static bool try_grow(struct memory_account *a, size_t bytes, bool crowded)
     return true;
 }
 
+/* Whether only other borrowers can keep the account from growing. Requires the lock. */
+static bool may_borrow(const struct memory_account *a, size_t bytes)
+{
+    const size_t want = a->used + bytes + BORROWER_EXTRA_BYTES;
+
+    return !a->closed && a->used + bytes > a->taken &&
+           a->borrowed + want - a->taken <= a->options.borrow_bytes &&
+           want - a->taken <= memory_budget_share(a->options.budget->parent, NULL, SPARE_SMALL);
+}
+
+/* Grows from the budget if it has room again, and otherwise from its parent. Requires the lock and
+ * may_borrow(). */
+static bool try_borrow(struct memory_account *a, size_t bytes)
+{
+    struct memory_budget *budget = a->options.budget;
+    const size_t want = a->used + bytes + BORROWER_EXTRA_BYTES, more = want - a->taken;
+
+    if (try_grow(a, bytes + BORROWER_EXTRA_BYTES, false)) {
+        a->used -= BORROWER_EXTRA_BYTES;
+    } else {
+        uint_fast64_t total = atomic_load(&budget->borrowed);
+
+        if (total - a->borrowed > a->options.borrow_bytes ||
+            !atomic_compare_exchange_strong(&budget->borrowed, &total, total + more))
+            return false;
+        if (!memory_budget_charge_leaving(budget->parent, more, SPARE_SMALL)) {
+            atomic_fetch_sub(&budget->borrowed, more);
+            return false;
+        }
+        a->borrowed += more;
+        a->used += bytes;
+        set_taken(a, want);
+    }
+    a->floor = MIN(want, BORROWER_FLOOR_MAX);
+    return true;
+}
+
+/* Returns the milliseconds slept. Requires the lock, but releases it meanwhile. */
+static uint64_t sleep_unlocked(struct memory_account *a, uint64_t ms)
+{
+    pthread_mutex_unlock(&a->lock);
+    nanosleep(&(struct timespec){(time_t)(ms / 1000), (long)(ms % 1000) * 1000000}, NULL);
+    pthread_mutex_lock(&a->lock);
+    return ms;
+}
+
 static bool is_stopped(const struct memory_account_options *o)
 {
     return (o->stop[0] != NULL && atomic_load(o->stop[0])) ||
            (o->stop[1] != NULL && atomic_load(o->stop[1]));
+}
+
+/* Waits for as long as only other borrowers are in the way, and adds the time to *waited_ms. Requires the
+ * lock, but releases it meanwhile. */
+static bool wait_and_borrow(struct memory_account *a, size_t bytes, uint64_t *waited_ms)
+{
+    const struct memory_account_options *o = &a->options;
+
+    while (*waited_ms < o->borrow_wait_ms && !a->refused && !is_stopped(o) &&
+           may_borrow(a, bytes)) {
+        if (try_borrow(a, bytes))
+            return true;
+        *waited_ms += sleep_unlocked(
+            a, (uint64_t)POLL_MS * (1 + atomic_load(&o->budget->waiters) / WAITERS_PER_POLL));
+    }
+    return false;
 }
 
 /* Requires the lock, but releases it meanwhile. */
@@ -217,7 +306,7 @@ static bool wait_and_grow(struct memory_account *a, size_t bytes)
     const struct memory_account_options *o = &a->options;
     const size_t held = a->taken;
     const size_t more = MAX(a->used + bytes, o->reserve_bytes) + o->step_bytes - held;
-    uint64_t stuck_polls = 0, crowded_polls = 0;
+    uint64_t stuck_polls = 0, crowded_polls = 0, borrow_ms = 0;
     bool granted = false;
 
     if (a->refused || find_stuck(o->budget, held + more, SPARE_LARGE, false) != NULL)
@@ -227,6 +316,8 @@ static bool wait_and_grow(struct memory_account *a, size_t bytes)
         atomic_fetch_add(&b->waiters_hold, held);
     }
     for (uint64_t ms = 0; !granted && ms < o->wait_ms && !is_stopped(o); ms += POLL_MS) {
+        if ((granted = wait_and_borrow(a, bytes, &borrow_ms)))
+            break;
         const struct memory_budget *stuck = find_stuck(o->budget, more, SPARE_LARGE, true);
 
         /* Other kinds of request may keep their part of an ancestor for hours, so an account that has its
@@ -240,9 +331,7 @@ static bool wait_and_grow(struct memory_account *a, size_t bytes)
             stuck_polls = 0;
         else if (++stuck_polls > MIN(4 * stuck->limit / (held + 1), STUCK_POLLS_MAX))
             break;
-        pthread_mutex_unlock(&a->lock);
-        nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
-        pthread_mutex_lock(&a->lock);
+        sleep_unlocked(a, POLL_MS);
         /* So many may wait for a reserve that their own memory keeps SPARE_RESERVE from becoming free. */
         crowded_polls =
             find_stuck(o->budget, more, SPARE_RESERVE, true) != NULL ? crowded_polls + 1 : 0;
@@ -274,10 +363,8 @@ static void shrink(struct memory_account *a, size_t bytes)
     const size_t step = a->options.step_bytes;
     const size_t keep = MAX(roundup(a->used, step) + step, a->floor);
 
-    if (a->closed || a->taken <= keep)
-        return;
-    memory_budget_release(a->options.budget, a->taken - keep);
-    set_taken(a, keep);
+    if (!a->closed && a->taken > keep)
+        release_to(a, keep);
 }
 
 /* A block that has outlived its account would otherwise grow without being counted. */

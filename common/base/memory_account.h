@@ -29,7 +29,12 @@ struct memory_account_options {
     /* What a large account is expected to need. It takes this much at once, and only if a quarter of
      * its own budget stays free, so that requests wait before they start instead of halfway. */
     size_t reserve_bytes;
-    uint64_t wait_ms;           /* for each charge */
+    uint64_t wait_ms; /* for each charge */
+    /* While its budget is full, the account may borrow this much from the budget's parent. The value
+     * is the same for all accounts of a budget that borrow, and together they borrow at most twice that. */
+    size_t borrow_bytes;
+    uint64_t
+        borrow_wait_ms; /* in addition to wait_ms, while a charge waits only for other borrowers */
     const atomic_bool *stop[2]; /* optional; either ends a wait */
 };
 

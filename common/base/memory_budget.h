@@ -34,6 +34,7 @@ struct memory_budget {
     atomic_uint_fast64_t peak;         /* of `used`, roughly, since memory_trim.h last reset it */
     atomic_uint waiters;               /* threads that wait for memory; see memory_account.h */
     atomic_uint_fast64_t waiters_hold; /* the part of `used` that is theirs */
+    atomic_uint_fast64_t borrowed;     /* from the parent, beside `used`; see memory_account.h */
     atomic_uint_fast64_t cached; /* held by caches, beside `used`; under a third of the limit */
     struct memory_user users[MEMORY_USERS_MAX]; /* only in the root */
 };

@@ -342,6 +342,14 @@ static bool source_is_ahead(struct load_source *source)
     return body_queue_has_chunk(&upload->queue);
 }
 
+/* Worker thread. */
+static size_t limit_source(struct load_source *source, size_t bytes)
+{
+    struct upload *upload = source->ctx;
+
+    return body_queue_limit(&upload->queue, bytes);
+}
+
 static bool peek_body(void *data, struct slice *body)
 {
     struct upload *upload = data;
@@ -451,8 +459,10 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
     upload->is_plain = is_plain;
     upload->needs_body =
         http_query_bool(&(struct http_query){.text = http->query}, "require_body", false);
-    upload->source =
-        (struct load_source){.read = read_source, .is_ahead = source_is_ahead, .ctx = upload};
+    upload->source = (struct load_source){.read = read_source,
+                                          .is_ahead = source_is_ahead,
+                                          .limit_buffers = limit_source,
+                                          .ctx = upload};
     upload->accept_call = (struct loop_call){.run = on_accept, .data = upload};
     upload->resume_call = (struct loop_call){.run = on_resume, .data = upload};
     body_queue_init(&upload->queue, api->context->clock, request.size_hint, post_resume, upload);

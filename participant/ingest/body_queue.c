@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/cond.h"
 #include "common/base/doris_status.h"
@@ -14,7 +15,8 @@ enum { WAIT_MS_MAX = 1000 /* the injected clock is checked at least this often *
 void body_queue_init(struct body_queue *queue, struct clock *clock, uint64_t size_hint,
                      void (*on_resume)(void *ctx), void *ctx)
 {
-    *queue = (struct body_queue){.clock = clock, .on_resume = on_resume, .ctx = ctx};
+    *queue = (struct body_queue){
+        .clock = clock, .on_resume = on_resume, .ctx = ctx, .full = BODY_CHUNKS_FULL};
     queue->chunk_bytes = BODY_CHUNK_BYTES;
     if (size_hint > 0 && size_hint < BODY_CHUNK_BYTES)
         queue->chunk_bytes = size_hint < BODY_CHUNK_BYTES_MIN ? BODY_CHUNK_BYTES_MIN : size_hint;
@@ -38,6 +40,34 @@ static void set_error(struct body_queue *q, int err, const char *reason)
     snprintf(q->reason, sizeof q->reason, "%s", reason);
 }
 
+/* Removes an allocated chunk that holds no data from the ring, or returns NULL. Requires the lock. */
+static uint8_t *take_unused(struct body_queue *q)
+{
+    uint8_t *chunk = NULL;
+
+    for (uint32_t i = q->count; chunk == NULL && i < BODY_CHUNKS_MAX; i++) {
+        chunk = q->chunks[(q->first + i) % BODY_CHUNKS_MAX];
+        q->chunks[(q->first + i) % BODY_CHUNKS_MAX] = NULL;
+    }
+    return chunk;
+}
+
+size_t body_queue_limit(struct body_queue *queue, size_t bytes)
+{
+    struct body_queue *q = queue;
+    uint32_t allocated = 0;
+
+    pthread_mutex_lock(&q->lock);
+    q->full = (uint32_t)MIN(MAX(bytes / q->chunk_bytes, BODY_CHUNKS_MIN), BODY_CHUNKS_FULL);
+    for (uint32_t i = 0; i < BODY_CHUNKS_MAX; i++)
+        allocated += q->chunks[i] != NULL;
+    for (; allocated > MAX(q->count, q->full); allocated--)
+        free(take_unused(q));
+    const size_t held = MAX(allocated, q->full) * q->chunk_bytes;
+    pthread_mutex_unlock(&q->lock);
+    return held;
+}
+
 bool body_queue_push(struct body_queue *queue, const uint8_t *bytes, size_t len)
 {
     struct body_queue *q = queue;
@@ -53,6 +83,8 @@ bool body_queue_push(struct body_queue *queue, const uint8_t *bytes, size_t len)
             last = (q->first + q->count++) % BODY_CHUNKS_MAX;
             q->lens[last] = 0;
             if (q->chunks[last] == NULL)
+                q->chunks[last] = take_unused(q);
+            if (q->chunks[last] == NULL)
                 q->chunks[last] = malloc(q->chunk_bytes);
             if (q->chunks[last] == NULL) {
                 q->count--;
@@ -67,7 +99,7 @@ bool body_queue_push(struct body_queue *queue, const uint8_t *bytes, size_t len)
         bytes += take;
         len -= take;
     }
-    q->paused |= q->count >= BODY_CHUNKS_FULL;
+    q->paused |= q->count >= q->full;
     bool pause = q->paused;
     pthread_cond_signal(&q->changed);
     pthread_mutex_unlock(&q->lock);
@@ -158,7 +190,7 @@ int body_queue_read(struct body_queue *queue, uint8_t *out, size_t cap, uint64_t
             err = tg_fail(msg, TG_TIMEOUT, DORIS_TIMEOUT "timed out waiting for the request body");
         }
     }
-    if (q->paused && q->count <= BODY_CHUNKS_FULL / 2) {
+    if (q->paused && q->count <= q->full / 2) {
         q->paused = false;
         space = true;
     }

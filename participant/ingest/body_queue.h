@@ -16,8 +16,10 @@
 enum {
     BODY_CHUNK_BYTES = 256 * 1024,
     BODY_CHUNK_BYTES_MIN = 4096,
-    BODY_CHUNKS_FULL = 8, /* the producer must pause at this many chunks */
-    BODY_CHUNKS_MAX = 12  /* headroom for bytes already read from the socket */
+    BODY_CHUNKS_MIN = 2, /* the lowest limit of body_queue_limit() */
+    BODY_CHUNKS_FULL =
+        8, /* the producer must pause at this many chunks, unless the limit is lower */
+    BODY_CHUNKS_MAX = 12 /* headroom for bytes already read from the socket */
 };
 
 struct body_queue {
@@ -31,6 +33,7 @@ struct body_queue {
     size_t lens[BODY_CHUNKS_MAX];
     uint32_t first;
     uint32_t count; /* chunks in use */
+    uint32_t full;  /* the count at which the producer must pause */
     size_t at;      /* read offset in the first chunk */
     bool ended;
     bool stopped;
@@ -55,6 +58,8 @@ void body_queue_stop(struct body_queue *queue);
 /* Consumer side; same contract as load_source.read. */
 int body_queue_read(struct body_queue *queue, uint8_t *out, size_t cap, uint64_t deadline_ms,
                     size_t *n, struct tg_errmsg *msg);
+/* Consumer side; same contract as load_source.limit_buffers. */
+size_t body_queue_limit(struct body_queue *queue, size_t bytes);
 /* Gets the whole input without consuming it. Returns false unless it has ended without an error, is
  * unread and fits one chunk. */
 bool body_queue_peek(struct body_queue *queue, struct slice *body);

@@ -23,7 +23,10 @@
 #include "participant/ingest/small_load.h"
 
 enum {
-    LOAD_SHARE_MIN = 4 * 1024 * 1024 /* memtable bytes, however many loads are active */
+    LOAD_SHARE_MIN = 4 * 1024 * 1024, /* memtable bytes, however many loads are active */
+    BORROW_BYTES_MIN = 16 * 1024 * 1024,
+    /* For the loads of statements and jobs, which may hold memory while they wait for each other. */
+    BORROW_WAIT_MS = 50 * 1000
 };
 
 int load_pipeline_check(struct load_pipeline *pipeline, struct tg_errmsg *msg)
@@ -74,11 +77,15 @@ static int internal_error(struct load_pipeline *pipeline, int err)
             : tg_strerror(err));
 }
 
-/* Upper bound on the source's buffers, which do not shrink. */
-static size_t queue_memory(const struct load_pipeline *pipeline)
+/* Returns the bytes to charge for the source's buffers. Their limit grows with the input, so that an
+ * idle upload is charged nothing, and one that waits for memory buffers little. */
+static size_t limit_source_buffers(struct load_source *source, bool is_short)
 {
-    const uint64_t max = (uint64_t)BODY_CHUNKS_MAX * BODY_CHUNK_BYTES;
-    return (size_t)(pipeline->source->received < max ? pipeline->source->received : max);
+    const size_t bytes = source->limit_buffers != NULL
+                             ? source->limit_buffers(source, is_short ? 0 : source->received)
+                             : (size_t)BODY_CHUNKS_MAX * BODY_CHUNK_BYTES;
+
+    return MIN(bytes, source->received);
 }
 
 /* Returns this load's share of the memtable budget, in bytes. */
@@ -111,6 +118,7 @@ static int adapt_to_memory(struct load_pipeline *pipeline)
 {
     struct tablet_router *router = &pipeline->router;
     const bool is_short = is_short_of_memory(pipeline, 2);
+    const size_t buffered = limit_source_buffers(pipeline->source, is_short);
 
     pipeline->msg.text[0] = 0;
     int err = tablet_router_set_helpers(router, available_helpers(pipeline));
@@ -120,7 +128,7 @@ static int adapt_to_memory(struct load_pipeline *pipeline)
             is_short_of_memory(pipeline, 1)
                 ? MIN(memory_budget_available(pipeline->context->memory) / 256, LOAD_SHARE_MIN)
                 : memory_share(pipeline));
-    if (err == 0 && !memory_charge_set(&pipeline->queue_memory, queue_memory(pipeline)))
+    if (err == 0 && !memory_charge_set(&pipeline->queue_memory, buffered))
         err = TG_NOMEM;
     return err == 0 || pipeline->msg.text[0] != 0 ? err : internal_error(pipeline, err);
 }
@@ -640,12 +648,17 @@ static void make_report(struct load_pipeline *pipeline, struct msg_load_done *me
 /* The loop cannot wait for memory. It runs one attempt at a time, and only while there is plenty. */
 static struct memory_account *open_account(struct load_pipeline *pipeline)
 {
+    struct memory_budget *budget = pipeline->context->memory;
+    const bool is_upload = pipeline->request->probe_client != NULL;
+
     return memory_account_open(&(struct memory_account_options){
-        .budget = pipeline->context->memory,
+        .budget = budget,
         .user = fair_share_user(pipeline->request->user),
         .small_bytes = LOAD_SMALL_ACCOUNT_BYTES,
         .guaranteed_bytes = pipeline->on_loop ? SIZE_MAX : LOAD_MEMORY_GUARANTEED,
         .wait_ms = LOAD_MEMORY_WAIT_MS,
+        .borrow_bytes = budget != NULL ? MAX(budget->limit / 8, BORROW_BYTES_MIN) : 0,
+        .borrow_wait_ms = is_upload ? pipeline->options->timeout_ms : BORROW_WAIT_MS,
         .stop = {&pipeline->canceled, &pipeline->live.stopped}});
 }
 

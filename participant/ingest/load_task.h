@@ -13,9 +13,9 @@
 struct load_task {
     int (*run)(void *data);
     void *data;
-    bool submitted;
+    struct thread_pool *helpers; /* NULL unless it was submitted */
     atomic_bool done;
-    int err; /* the result of `run`, unless `submitted` */
+    int err; /* the result of `run`, unless it was submitted */
     struct thread_pool_item work;
     struct completion completion;
 };
@@ -24,7 +24,7 @@ struct load_task {
  * load_task_wait(), which must follow exactly once. */
 void load_task_start(struct load_task *task, struct thread_pool *helpers, int (*run)(void *data),
                      void *data);
-/* Returns the result of `run`. */
+/* Returns the result of `run`, which it calls itself if no helper has started it. */
 int load_task_wait(struct load_task *task);
 
 static inline bool load_task_is_done(const struct load_task *task)

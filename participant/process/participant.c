@@ -324,7 +324,8 @@ static void refresh_metrics(void *data)
     metrics_set_gauge("tidegate_reads_memory_bytes", "memory used by reads and statements",
                       atomic_load(&p->core.read_memory.used));
     metrics_set_gauge("tidegate_loads_memory_bytes", "memory used by loads",
-                      atomic_load(&p->core.load_memory.used));
+                      atomic_load(&p->core.load_memory.used) +
+                          atomic_load(&p->core.load_memory.borrowed));
     metrics_set_counter("tidegate_loads_memory_refused_total", "loads rejected by the memory limit",
                         atomic_load(&p->core.loads.memory_refusals));
     metrics_set_gauge("tidegate_loads_queued", "loads that wait for admission",

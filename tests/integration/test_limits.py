@@ -272,6 +272,30 @@ def test_concurrent_loads_share_memory(cluster):
     wait_until("the memory is released", lambda: node.metric("tidegate_loads_memory_bytes") == 0)
 
 
+@pytest.mark.long
+def test_idle_uploads_that_all_begin_to_send(cluster):
+    """They were admitted while they used little memory, and together need several times the limit."""
+    c = cluster(1, 1, participant=["loads_memory_bytes=32m"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("w", "k INT, v STRING")
+    node, uploads, rows = c.participants[0], [], 40000
+    headers = {"Transfer-Encoding": "chunked", "Expect": "100-continue"}
+    body = b"".join(b"%d\t%0100d\n" % (-k, k) for k in range(rows))
+    for _ in range(20):
+        uploads.append(tide.send(node.http, "PUT", "/api/d/w/_stream_load", headers))
+        assert uploads[-1].recv(100).startswith(b"HTTP/1.1 100")
+
+    def finish(sock):
+        with sock:
+            sock.sendall(tide.chunk(body) + tide.chunk(b""))
+            return read_response(sock).json()["Message"]
+
+    with ThreadPoolExecutor(len(uploads)) as pool:
+        assert set(pool.map(finish, uploads)) == {"OK"}
+    assert c.sql("SELECT count(*) FROM d.w")["data"] == [[len(uploads) * rows]]
+    wait_until("the memory is released", lambda: node.metric("tidegate_loads_memory_bytes") == 0)
+
+
 def test_normalized_values_are_loaded_in_smaller_batches(cluster):
     c = cluster(1, 1, participant=["loads_memory_bytes=32m", "load_memory_bytes=16m"])
     c.sql("CREATE DATABASE d")

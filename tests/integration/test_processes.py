@@ -294,7 +294,7 @@ def test_idle_uploads_of_one_user_leave_memory_for_others(start):
         return node.metric("tidegate_loads_memory_refused_total") > 0
 
     tide.wait_until("the uploads hold all memory", fill, every=0)
-    assert node.metric("tidegate_loads_memory_bytes") <= (128 + 4) << 20
+    assert node.metric("tidegate_loads_memory_bytes") <= (128 + 32 + 4) << 20  # 32 may be borrowed
     assert bob.load(b"2\n" * 100_000)["NumberLoadedRows"] == 100_000
 
     # A chunked upload may be empty, so it waits for memory instead of being refused.

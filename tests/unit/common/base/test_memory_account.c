@@ -8,6 +8,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include <cmocka.h>
 
@@ -146,6 +147,51 @@ static void test_a_waiter_gets_freed_memory(void **state)
     assert_non_null(result);
 }
 
+static struct memory_budget child = {
+    .parent = &budget, .limit = 16 * MIB, .holders = "loads", .advice = "advice"};
+
+/* Grows to 6 MiB in steps. Returns its argument if it got them. */
+static void *borrow(void *granted)
+{
+    struct memory_account *account = memory_account_open(&(struct memory_account_options){
+        .budget = &child, .wait_ms = 1, .borrow_bytes = 8 * MIB, .borrow_wait_ms = UINT64_MAX});
+    struct memory_charge charge = {0};
+    bool fits = true;
+
+    memory_account_enter(account);
+    for (size_t bytes = MIB; fits && bytes <= 6 * MIB; bytes += MIB) {
+        fits = memory_charge_set(&charge, bytes);
+        nanosleep(&(struct timespec){.tv_nsec = 2000000}, NULL); /* lets the others compete */
+    }
+    (void)memory_charge_set(&charge, 0);
+    leave(account);
+    return fits ? granted : NULL;
+}
+
+static void test_borrowers_finish_although_the_budget_stays_full(void **state)
+{
+    pthread_t threads[20];
+    int granted = 0;
+
+    memory_budget_force(&child, 16 * MIB);
+    atomic_store(&budget.peak, 0);
+    for (int i = 0; i < 20; i++)
+        assert_int_equal(pthread_create(&threads[i], NULL, borrow, state), 0);
+    for (int i = 0; i < 20; i++) {
+        void *result;
+        pthread_join(threads[i], &result);
+        granted += result != NULL;
+    }
+    assert_int_equal(granted, 20);
+    assert_in_range(atomic_load(&budget.peak), (16 + 6) * MIB, (16 + 2 * 8) * MIB);
+    /* The parent's limit holds, and waiting for other borrowers would not help. */
+    memory_budget_force(&budget, 40 * MIB);
+    assert_null(borrow(state));
+    memory_budget_release(&budget, 40 * MIB);
+    memory_budget_release(&child, 16 * MIB);
+    assert_int_equal(atomic_load(&budget.used) + atomic_load(&child.borrowed), 0);
+}
+
 static void test_trims_near_the_limit_and_when_idle(void **state)
 {
     struct memory_budget node = {.limit = 1024 * MIB, .used = 500 * MIB};
@@ -220,6 +266,7 @@ int main(void)
         cmocka_unit_test(test_small_requests_come_first),
         cmocka_unit_test(test_waiters_do_not_deadlock),
         cmocka_unit_test(test_a_waiter_gets_freed_memory),
+        cmocka_unit_test(test_borrowers_finish_although_the_budget_stays_full),
         cmocka_unit_test(test_trims_near_the_limit_and_when_idle),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

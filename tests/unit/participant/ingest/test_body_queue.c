@@ -140,12 +140,37 @@ static void test_push_wakes_reader(void **state)
     body_queue_free(&queue);
 }
 
+static void test_lower_limit_frees_only_chunks_that_were_read(void **state)
+{
+    static uint8_t chunk[BODY_CHUNK_BYTES];
+    struct body_queue queue;
+    struct tg_errmsg msg;
+    size_t n;
+    int resumes = 0;
+
+    (void)state;
+    body_queue_init(&queue, clock_system(), 0, count_resume, &resumes);
+    for (chunk[0] = 8; chunk[0] > 0; chunk[0]--)
+        assert_int_equal(body_queue_push(&queue, chunk, sizeof chunk), chunk[0] == 1);
+    for (size_t left = 8; left > 0; left--) {
+        assert_int_equal(body_queue_limit(&queue, 0) / sizeof chunk, left > 2 ? left : 2);
+        assert_int_equal(resumes, left == 1);
+        assert_int_equal(body_queue_read(&queue, chunk, sizeof chunk, UINT64_MAX, &n, &msg), 0);
+        assert_int_equal(chunk[0], left);
+    }
+    assert_false(body_queue_push(&queue, chunk, sizeof chunk));
+    assert_true(body_queue_push(&queue, chunk, 1));
+    assert_int_equal(body_queue_limit(&queue, SIZE_MAX), 8 * sizeof chunk);
+    body_queue_free(&queue);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_order_and_backpressure),
         cmocka_unit_test(test_error_follows_queued_bytes),
         cmocka_unit_test(test_has_chunk),
+        cmocka_unit_test(test_lower_limit_frees_only_chunks_that_were_read),
         cmocka_unit_test(test_stop_and_deadline),
         cmocka_unit_test(test_push_wakes_reader),
     };
