@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An account takes memory from its budget in steps, so that most allocations touch no shared counter.
- * Waiters poll, less often if they are many, so that releasing memory stays free of locks that requests share.
+ * Waiters poll, so that releasing memory stays free of locks that requests share.
  *
  * Each budget knows how much its waiters hold. A waiter that would not fit even after all other accounts
  * had closed gives up, which breaks every cycle of waiters within a node.
  *
  * Accounts that may borrow need not give up. One borrows only while all the others together owe at most
  * borrow_bytes. The last one that borrowed can therefore always borrow the rest of its own borrow_bytes,
- * finish, and free its memory. This is the safe state of Dijkstra's banker's algorithm (EWD 108). */
+ * finish, and free its memory. This is the safe state of Dijkstra's banker's algorithm (EWD 108).
+ * A borrower's client may stop sending, though, so the others wait only while some borrower makes progress. */
 #include "common/base/memory_account.h"
 
 #include <pthread.h>
@@ -37,9 +38,10 @@ struct memory_account {
     pthread_mutex_t lock;     /* protects the fields below; never held while waiting */
     size_t used;              /* by all charges */
     size_t taken;             /* from the budget; at least `used` */
-    size_t borrowed; /* the part of `taken` that is charged only to the budget's ancestors */
-    size_t floor;    /* the part of `taken` that is kept even if unused */
-    size_t charges;  /* and runs that refer to the account, which is freed after the last */
+    size_t borrowed;  /* the part of `taken` that is charged only to the budget's ancestors */
+    size_t floor;     /* the part of `taken` that is kept even if unused */
+    size_t charges;   /* and runs that refer to the account, which is freed after the last */
+    bool is_borrower; /* try_borrow() has succeeded */
     bool closed;
     bool refused;
     struct tg_errmsg refusal;
@@ -239,7 +241,7 @@ static bool may_borrow(const struct memory_account *a, size_t bytes)
 
     return !a->closed && a->used + bytes > a->taken &&
            a->borrowed + want - a->taken <= a->options.borrow_bytes &&
-           want - a->taken <= memory_budget_share(a->options.budget->parent, NULL, SPARE_SMALL);
+           want - a->taken <= memory_budget_share(a->options.budget->parent, NULL, SPARE_LARGE);
 }
 
 /* Grows from the budget if it has room again, and otherwise from its parent. Requires the lock and
@@ -257,7 +259,7 @@ static bool try_borrow(struct memory_account *a, size_t bytes)
         if (total - a->borrowed > a->options.borrow_bytes ||
             !atomic_compare_exchange_strong(&budget->borrowed, &total, total + more))
             return false;
-        if (!memory_budget_charge_leaving(budget->parent, more, SPARE_SMALL)) {
+        if (!memory_budget_charge_leaving(budget->parent, more, SPARE_LARGE)) {
             atomic_fetch_sub(&budget->borrowed, more);
             return false;
         }
@@ -265,17 +267,17 @@ static bool try_borrow(struct memory_account *a, size_t bytes)
         a->used += bytes;
         set_taken(a, want);
     }
-    a->floor = MIN(want, BORROWER_FLOOR_MAX);
+    a->floor = MAX(a->floor, MIN(want, BORROWER_FLOOR_MAX));
+    a->is_borrower = true;
     return true;
 }
 
-/* Returns the milliseconds slept. Requires the lock, but releases it meanwhile. */
-static uint64_t sleep_unlocked(struct memory_account *a, uint64_t ms)
+/* Requires the lock, but releases it meanwhile. */
+static void sleep_unlocked(struct memory_account *a, uint64_t ms)
 {
     pthread_mutex_unlock(&a->lock);
     nanosleep(&(struct timespec){(time_t)(ms / 1000), (long)(ms % 1000) * 1000000}, NULL);
     pthread_mutex_lock(&a->lock);
-    return ms;
 }
 
 static bool is_stopped(const struct memory_account_options *o)
@@ -284,18 +286,30 @@ static bool is_stopped(const struct memory_account_options *o)
            (o->stop[1] != NULL && atomic_load(o->stop[1]));
 }
 
-/* Waits for as long as only other borrowers are in the way, and adds the time to *waited_ms. Requires the
- * lock, but releases it meanwhile. */
-static bool wait_and_borrow(struct memory_account *a, size_t bytes, uint64_t *waited_ms)
+static void count_waiter(struct memory_budget *b, int change, size_t held)
+{
+    for (; b != NULL; b = b->parent) { /* both sums wrap for a decrease */
+        atomic_fetch_add(&b->waiters, (unsigned)change);
+        atomic_fetch_add(&b->waiters_hold, (uint64_t)change * held);
+    }
+}
+
+/* Waits for as long as only other borrowers are in the way. *idle_ms is the time since one of them
+ * made progress. Requires the lock, but releases it meanwhile. */
+static bool wait_and_borrow(struct memory_account *a, size_t bytes, uint64_t *idle_ms)
 {
     const struct memory_account_options *o = &a->options;
 
-    while (*waited_ms < o->borrow_wait_ms && !a->refused && !is_stopped(o) &&
-           may_borrow(a, bytes)) {
+    while (*idle_ms < o->borrow_idle_ms && !a->refused && !is_stopped(o) && may_borrow(a, bytes)) {
         if (try_borrow(a, bytes))
             return true;
-        *waited_ms += sleep_unlocked(
-            a, (uint64_t)POLL_MS * (1 + atomic_load(&o->budget->waiters) / WAITERS_PER_POLL));
+        const unsigned progress = atomic_load(&o->budget->borrower_progress);
+        const uint64_t others = atomic_fetch_add(&o->budget->borrow_waiters, 1);
+        const uint64_t ms = POLL_MS * (1 + others / WAITERS_PER_POLL);
+
+        sleep_unlocked(a, ms);
+        atomic_fetch_sub(&o->budget->borrow_waiters, 1);
+        *idle_ms = atomic_load(&o->budget->borrower_progress) == progress ? *idle_ms + ms : 0;
     }
     return false;
 }
@@ -306,23 +320,26 @@ static bool wait_and_grow(struct memory_account *a, size_t bytes)
     const struct memory_account_options *o = &a->options;
     const size_t held = a->taken;
     const size_t more = MAX(a->used + bytes, o->reserve_bytes) + o->step_bytes - held;
-    uint64_t stuck_polls = 0, crowded_polls = 0, borrow_ms = 0;
+    uint64_t stuck_polls = 0, crowded_polls = 0, idle_ms = 0;
     bool granted = false;
 
     if (a->refused || find_stuck(o->budget, held + more, SPARE_LARGE, false) != NULL)
         return false;
-    for (struct memory_budget *b = o->budget; b != NULL; b = b->parent) {
-        atomic_fetch_add(&b->waiters, 1);
-        atomic_fetch_add(&b->waiters_hold, held);
-    }
+    count_waiter(o->budget, 1, held);
     for (uint64_t ms = 0; !granted && ms < o->wait_ms && !is_stopped(o); ms += POLL_MS) {
-        if ((granted = wait_and_borrow(a, bytes, &borrow_ms)))
-            break;
+        if (idle_ms < o->borrow_idle_ms && may_borrow(a, bytes)) {
+            /* Stalled reads are ended for the sake of waiters, which would not help this one. */
+            count_waiter(o->budget, -1, held);
+            granted = wait_and_borrow(a, bytes, &idle_ms);
+            count_waiter(o->budget, 1, held);
+            if (granted)
+                break;
+        }
         const struct memory_budget *stuck = find_stuck(o->budget, more, SPARE_LARGE, true);
 
         /* Other kinds of request may keep their part of an ancestor for hours, so an account that has its
          * reserve is also stuck once all that share its budget have waited for a while. */
-        if (stuck == NULL && a->floor > 0 && ms >= CROWDED_POLLS * POLL_MS &&
+        if (stuck == NULL && a->floor > 0 && !a->is_borrower && ms >= CROWDED_POLLS * POLL_MS &&
             atomic_load(&o->budget->waiters) > 1 &&
             atomic_load(&o->budget->used) < atomic_load(&o->budget->waiters_hold) + a->floor)
             stuck = o->budget;
@@ -337,10 +354,7 @@ static bool wait_and_grow(struct memory_account *a, size_t bytes)
             find_stuck(o->budget, more, SPARE_RESERVE, true) != NULL ? crowded_polls + 1 : 0;
         granted = try_grow(a, bytes, crowded_polls > CROWDED_POLLS);
     }
-    for (struct memory_budget *b = o->budget; b != NULL; b = b->parent) {
-        atomic_fetch_sub(&b->waiters, 1);
-        atomic_fetch_sub(&b->waiters_hold, held);
-    }
+    count_waiter(o->budget, -1, held);
     return granted;
 }
 
@@ -395,6 +409,8 @@ bool memory_charge_set(struct memory_charge *charge, size_t bytes)
     if (bytes < charge->bytes)
         shrink(a, charge->bytes - bytes);
     const bool fits = bytes < charge->bytes || grow(a, bytes - charge->bytes);
+    if (fits && a->is_borrower && !a->closed)
+        atomic_fetch_add(&a->options.budget->borrower_progress, 1);
     if (fits) {
         a->charges = a->charges + (bytes > 0) - (charge->bytes > 0);
         *charge = (struct memory_charge){bytes > 0 ? a : NULL, bytes};

@@ -8,7 +8,7 @@
  * account, nothing is charged. tests/lib/memory_audit.c finds the allocations that lack a charge.
  *
  * Large accounts leave an eighth of each budget to small ones, and a user who holds little may use the
- * reserve of fair_share.h. A charge that does not fit may wait. It
+ * reserve of fair_share.h. A charge that does not fit may borrow or wait. It
  * gives up early if only other waiting accounts could free enough, so waiters do not deadlock. Do not
  * allocate charged memory while holding a lock that other requests need.
  *
@@ -33,8 +33,9 @@ struct memory_account_options {
     /* While its budget is full, the account may borrow this much from the budget's parent. The value
      * is the same for all accounts of a budget that borrow, and together they borrow at most twice that. */
     size_t borrow_bytes;
-    uint64_t
-        borrow_wait_ms; /* in addition to wait_ms, while a charge waits only for other borrowers */
+    /* A charge waits for other borrowers until none has allocated or freed for this long, and then for
+     * wait_ms. Borrowing needs both times to be above 0. */
+    uint64_t borrow_idle_ms;
     const atomic_bool *stop[2]; /* optional; either ends a wait */
 };
 

@@ -33,8 +33,10 @@ struct memory_budget {
     atomic_uint_fast64_t used;
     atomic_uint_fast64_t peak;         /* of `used`, roughly, since memory_trim.h last reset it */
     atomic_uint waiters;               /* threads that wait for memory; see memory_account.h */
-    atomic_uint_fast64_t waiters_hold; /* the part of `used` that is theirs */
+    atomic_uint_fast64_t waiters_hold; /* the memory that they hold */
     atomic_uint_fast64_t borrowed;     /* from the parent, beside `used`; see memory_account.h */
+    atomic_uint borrow_waiters;        /* threads that wait to borrow; not among `waiters` */
+    atomic_uint borrower_progress;     /* changes whenever a borrower allocates or frees */
     atomic_uint_fast64_t cached; /* held by caches, beside `used`; under a third of the limit */
     struct memory_user users[MEMORY_USERS_MAX]; /* only in the root */
 };

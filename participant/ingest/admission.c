@@ -282,6 +282,10 @@ void admission_tick(struct admission *admission, uint64_t commit_ms, uint64_t no
         has_loads |= admission->classes[i].running != NULL;
     admission->lag_ms = (7 * admission->lag_ms + (has_loads ? lateness_of(tick_ms) : 0)) / 8;
     admission->ticked_ms = now_ms;
+    if (admission->has_memory_waiters)
+        admission->memory_wait_ms = MIN(admission->memory_wait_ms + tick_ms, 2 * OVERLOADED_MS);
+    else
+        admission->memory_wait_ms -= MIN(admission->memory_wait_ms, elapsed_ms);
     memset(admission->growing_memory, 0, sizeof admission->growing_memory);
     for (unsigned i = 0; i < ADMISSION_CLASSES; i++) {
         struct admission_class *class = &admission->classes[i];
@@ -313,7 +317,7 @@ void admission_tick(struct admission *admission, uint64_t commit_ms, uint64_t no
 bool admission_is_overloaded(const struct admission *admission, uint64_t now_ms)
 {
     for (unsigned i = 0; i < ADMISSION_CLASSES; i++)
-        if (admission->classes[i].queued_ms >= OVERLOADED_MS)
+        if (MAX(admission->classes[i].queued_ms, admission->memory_wait_ms) >= OVERLOADED_MS)
             return now_ms - admission->ticked_ms < ADMISSION_TARGET_MS;
     return false;
 }

@@ -92,6 +92,8 @@ struct admission {
     unsigned active;          /* the sum of active_loads; may be read */
     uint64_t free_memory;     /* bytes that loads could still allocate; set it before each tick */
     uint64_t free_for_large;  /* the part of free_memory that large loads may use; set it too */
+    bool has_memory_waiters;  /* running loads wait to borrow memory; set it too */
+    uint64_t memory_wait_ms;  /* how long they have recently done so */
     uint64_t starting_memory; /* bytes that the loads which have just begun may need */
     /* Bytes reserved for slow uploads, as of the last tick. */
     uint64_t growing_memory[ADMISSION_USERS];
@@ -119,7 +121,7 @@ void admission_leave(struct admission *admission, struct admission_ticket *ticke
  * store needs for a commit of hardly any data. */
 void admission_tick(struct admission *admission, uint64_t commit_ms, uint64_t now_ms);
 
-/* Whether loads have had to queue for several seconds, and still do. */
+/* Whether loads have had to queue or wait for memory for several seconds, and still do. */
 bool admission_is_overloaded(const struct admission *admission, uint64_t now_ms);
 
 #endif

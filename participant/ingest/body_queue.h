@@ -16,10 +16,9 @@
 enum {
     BODY_CHUNK_BYTES = 256 * 1024,
     BODY_CHUNK_BYTES_MIN = 4096,
-    BODY_CHUNKS_MIN = 2, /* the lowest limit of body_queue_limit() */
-    BODY_CHUNKS_FULL =
-        8, /* the producer must pause at this many chunks, unless the limit is lower */
-    BODY_CHUNKS_MAX = 12 /* headroom for bytes already read from the socket */
+    BODY_CHUNKS_MIN = 2,  /* the lowest limit of body_queue_limit() */
+    BODY_CHUNKS_FULL = 8, /* by default, the producer must pause at this many chunks */
+    BODY_CHUNKS_MAX = 12  /* headroom for bytes already read from the socket */
 };
 
 struct body_queue {

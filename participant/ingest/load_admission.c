@@ -210,6 +210,8 @@ static void tick_admission(void *data)
     }
     context->admission.free_memory = memory_budget_available(context->memory);
     context->admission.free_for_large = memory_available_for_large(context->memory, 0);
+    context->admission.has_memory_waiters =
+        context->memory != NULL && atomic_load(&context->memory->borrow_waiters) > 0;
     admission_tick(&context->admission, calls->pace != NULL ? calls->pace(calls->ctx).commit_ms : 0,
                    clock_monotonic_ms(context->clock));
     wake_admitted(context);

@@ -25,8 +25,7 @@
 enum {
     LOAD_SHARE_MIN = 4 * 1024 * 1024, /* memtable bytes, however many loads are active */
     BORROW_BYTES_MIN = 16 * 1024 * 1024,
-    /* For the loads of statements and jobs, which may hold memory while they wait for each other. */
-    BORROW_WAIT_MS = 50 * 1000
+    BORROW_IDLE_MS = 30 * 1000
 };
 
 int load_pipeline_check(struct load_pipeline *pipeline, struct tg_errmsg *msg)
@@ -78,7 +77,7 @@ static int internal_error(struct load_pipeline *pipeline, int err)
 }
 
 /* Returns the bytes to charge for the source's buffers. Their limit grows with the input, so that an
- * idle upload is charged nothing, and one that waits for memory buffers little. */
+ * upload that waits for its first memory buffers little. */
 static size_t limit_source_buffers(struct load_source *source, bool is_short)
 {
     const size_t bytes = source->limit_buffers != NULL
@@ -649,7 +648,6 @@ static void make_report(struct load_pipeline *pipeline, struct msg_load_done *me
 static struct memory_account *open_account(struct load_pipeline *pipeline)
 {
     struct memory_budget *budget = pipeline->context->memory;
-    const bool is_upload = pipeline->request->probe_client != NULL;
 
     return memory_account_open(&(struct memory_account_options){
         .budget = budget,
@@ -658,7 +656,7 @@ static struct memory_account *open_account(struct load_pipeline *pipeline)
         .guaranteed_bytes = pipeline->on_loop ? SIZE_MAX : LOAD_MEMORY_GUARANTEED,
         .wait_ms = LOAD_MEMORY_WAIT_MS,
         .borrow_bytes = budget != NULL ? MAX(budget->limit / 8, BORROW_BYTES_MIN) : 0,
-        .borrow_wait_ms = is_upload ? pipeline->options->timeout_ms : BORROW_WAIT_MS,
+        .borrow_idle_ms = BORROW_IDLE_MS,
         .stop = {&pipeline->canceled, &pipeline->live.stopped}});
 }
 

@@ -204,7 +204,7 @@ PROBLEM(tablets_too_large, WARNING, 0, "",
     "Give the partition more buckets; loads can continue: `tidegate recluster {db}.{table} {buckets}`",
     "monitoring.md#large-tablets")
 PROBLEM(overloaded, WARNING, ALARM_OVERLOADED, "TidegateOverloaded",
-    "These participants receive loads faster than their disks, CPUs or memory allow, so new loads are queued.",
+    "These participants receive loads faster than their disks, CPUs or memory allow, so loads have to wait.",
     "Send less, or add participants. If the traffic is as usual, check what else uses the disks, CPUs and network, and whether loads_memory_bytes is too low.",
     "tuning.md#overload")
 PROBLEM(loads_failing, WARNING, ALARM_LOADS_FAILING, "TidegateLoadsFailing",

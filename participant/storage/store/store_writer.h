@@ -24,7 +24,7 @@ struct store_work {
     size_t bytes;        /* estimated write size */
     bool essential;      /* frees space or completes committed work, so it may use the reserves */
     bool needs_deferred; /* fails rather than run before an earlier deferred work item */
-    bool is_background;  /* as of compaction; see store_writer_can_defer */
+    bool is_background;  /* set by store_writer_run; see store_writer_can_defer */
     /* Runs on the writer thread, in a transaction shared with other work items. If it returns an
      * error, it must either have changed nothing or have set txn->err. With txn->err set, the
      * transaction is aborted and each of its work items is applied again separately. */

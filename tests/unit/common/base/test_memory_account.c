@@ -150,11 +150,18 @@ static void test_a_waiter_gets_freed_memory(void **state)
 static struct memory_budget child = {
     .parent = &budget, .limit = 16 * MIB, .holders = "loads", .advice = "advice"};
 
+static uint64_t borrow_idle_ms = 60000;
+static atomic_bool stops_borrowing;
+
 /* Grows to 6 MiB in steps. Returns its argument if it got them. */
 static void *borrow(void *granted)
 {
-    struct memory_account *account = memory_account_open(&(struct memory_account_options){
-        .budget = &child, .wait_ms = 1, .borrow_bytes = 8 * MIB, .borrow_wait_ms = UINT64_MAX});
+    struct memory_account *account =
+        memory_account_open(&(struct memory_account_options){.budget = &child,
+                                                             .wait_ms = 1,
+                                                             .borrow_bytes = 8 * MIB,
+                                                             .borrow_idle_ms = borrow_idle_ms,
+                                                             .stop = {&stops_borrowing}});
     struct memory_charge charge = {0};
     bool fits = true;
 
@@ -190,6 +197,28 @@ static void test_borrowers_finish_although_the_budget_stays_full(void **state)
     memory_budget_release(&budget, 40 * MIB);
     memory_budget_release(&child, 16 * MIB);
     assert_int_equal(atomic_load(&budget.used) + atomic_load(&child.borrowed), 0);
+}
+
+static void test_wait_behind_idle_borrowers(void **state)
+{
+    pthread_t thread;
+    void *result;
+
+    memory_budget_force(&child, 40 * MIB);
+    atomic_store(&child.borrowed, 9 * MIB);
+    borrow_idle_ms = 30;
+    assert_null(borrow(state));
+
+    borrow_idle_ms = UINT64_MAX;
+    assert_int_equal(pthread_create(&thread, NULL, borrow, state), 0);
+    while (atomic_load(&child.borrow_waiters) == 0)
+        sched_yield();
+    const bool ends_reads = memory_budget_is_contended(&budget);
+    atomic_store(&stops_borrowing, true);
+    pthread_join(thread, &result);
+    assert_null(result);
+    assert_false(ends_reads);
+    memory_budget_release(&child, 40 * MIB);
 }
 
 static void test_trims_near_the_limit_and_when_idle(void **state)
@@ -267,6 +296,7 @@ int main(void)
         cmocka_unit_test(test_waiters_do_not_deadlock),
         cmocka_unit_test(test_a_waiter_gets_freed_memory),
         cmocka_unit_test(test_borrowers_finish_although_the_budget_stays_full),
+        cmocka_unit_test(test_wait_behind_idle_borrowers),
         cmocka_unit_test(test_trims_near_the_limit_and_when_idle),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

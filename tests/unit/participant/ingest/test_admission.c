@@ -166,6 +166,20 @@ static void test_few_small_loads_run_beyond_those_that_finish(void **state)
     assert_in_range(g->active - m.admission.queued, 4, 12);
 }
 
+static void test_lasting_waits_for_memory_are_overload(void **state)
+{
+    (void)state;
+    reset((struct group){0});
+    m.admission.has_memory_waiters = true;
+    run(4);
+    assert_false(admission_is_overloaded(&m.admission, m.now_ms));
+    run(60);
+    assert_true(admission_is_overloaded(&m.admission, m.now_ms));
+    m.admission.has_memory_waiters = false;
+    run(6);
+    assert_false(admission_is_overloaded(&m.admission, m.now_ms));
+}
+
 static void test_patient_writers_do_not_starve(void **state)
 {
     struct group *g = reset((struct group){.size = MB, .writers = 64});
@@ -375,6 +389,7 @@ int main(void)
         cmocka_unit_test(test_goodput_and_recovery),
         cmocka_unit_test(test_limit_is_rounded_to_whole_loads),
         cmocka_unit_test(test_few_small_loads_run_beyond_those_that_finish),
+        cmocka_unit_test(test_lasting_waits_for_memory_are_overload),
         cmocka_unit_test(test_patient_writers_do_not_starve),
         cmocka_unit_test(test_others_pass_a_flood),
         cmocka_unit_test(test_what_is_not_overload),
