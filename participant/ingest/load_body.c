@@ -76,12 +76,12 @@ static int internal_error(struct load_pipeline *pipeline, int err)
             : tg_strerror(err));
 }
 
-/* Returns the bytes to charge for the source's buffers. Their limit grows with the input, so that an
- * upload that waits for its first memory buffers little. */
+/* Returns the bytes to charge for the source's buffers. They shrink only while memory is short,
+ * because an upload whose buffers are full does not notice that its client has gone. */
 static size_t limit_source_buffers(struct load_source *source, bool is_short)
 {
     const size_t bytes = source->limit_buffers != NULL
-                             ? source->limit_buffers(source, is_short ? 0 : source->received)
+                             ? source->limit_buffers(source, is_short ? 0 : SIZE_MAX)
                              : (size_t)BODY_CHUNKS_MAX * BODY_CHUNK_BYTES;
 
     return MIN(bytes, source->received);

@@ -601,7 +601,7 @@ def test_decompressed_size_is_limited(c, kind, form):
 def test_load_stops_only_if_client_is_gone(cluster, half_close):
     c = cluster(1, 1, participant=["streaming_load_max_mb=1048576"])
     c.sql("CREATE DATABASE d")
-    body = NEWLINES["bz2"](2**25) * 10000  # arrives at once, but expands to 335 GB
+    body = NEWLINES["bz2"](2**25) * 25000  # arrives at once, but expands to 839 GB
     headers = {"label": "bomb", "compress_type": "bz2", "Content-Length": len(body)}
     header = tide.request_header("PUT", f"/api/d/{create(c, KV)}/_stream_load", headers)
     with tide.connect(c.participants[0].http) as sock:
