@@ -27,9 +27,9 @@ struct load_source {
     /* Whether a chunk of input, or its end, can be read without waiting for the sender. If not, the
      * load first finishes what it has. NULL means yes. */
     bool (*is_ahead)(struct load_source *source);
-    /* Asks the source to buffer no more than `bytes` of unread input from now on. Returns the bytes
-     * that its buffers may still take, which can be more. May be NULL. */
-    size_t (*limit_buffers)(struct load_source *source, size_t bytes);
+    /* Tells the source whether memory is short, so that it buffers less input. Returns the bytes
+     * that its buffers may still take. May be NULL. */
+    size_t (*limit_buffers)(struct load_source *source, bool is_short);
     /* Called when the load is ready for the body. May be NULL. */
     void (*accept)(struct load_source *source);
     /* If set, it is called instead of `read`. It fills in a zeroed *file, which is valid until the next

@@ -343,11 +343,11 @@ static bool source_is_ahead(struct load_source *source)
 }
 
 /* Worker thread. */
-static size_t limit_source(struct load_source *source, size_t bytes)
+static size_t limit_source(struct load_source *source, bool is_short)
 {
     struct upload *upload = source->ctx;
 
-    return body_queue_limit(&upload->queue, bytes);
+    return body_queue_limit(&upload->queue, is_short);
 }
 
 static bool peek_body(void *data, struct slice *body)

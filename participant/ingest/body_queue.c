@@ -52,13 +52,13 @@ static uint8_t *take_unused(struct body_queue *q)
     return chunk;
 }
 
-size_t body_queue_limit(struct body_queue *queue, size_t bytes)
+size_t body_queue_limit(struct body_queue *queue, bool is_short)
 {
     struct body_queue *q = queue;
     uint32_t allocated = 0;
 
     pthread_mutex_lock(&q->lock);
-    q->full = (uint32_t)MIN(MAX(bytes / q->chunk_bytes, BODY_CHUNKS_MIN), BODY_CHUNKS_FULL);
+    q->full = is_short ? BODY_CHUNKS_MIN : BODY_CHUNKS_FULL;
     for (uint32_t i = 0; i < BODY_CHUNKS_MAX; i++)
         allocated += q->chunks[i] != NULL;
     for (; allocated > MAX(q->count, q->full); allocated--)

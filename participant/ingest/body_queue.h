@@ -16,7 +16,7 @@
 enum {
     BODY_CHUNK_BYTES = 256 * 1024,
     BODY_CHUNK_BYTES_MIN = 4096,
-    BODY_CHUNKS_MIN = 2,  /* the lowest limit of body_queue_limit() */
+    BODY_CHUNKS_MIN = 2,  /* replaces BODY_CHUNKS_FULL while memory is short */
     BODY_CHUNKS_FULL = 8, /* by default, the producer must pause at this many chunks */
     BODY_CHUNKS_MAX = 12  /* headroom for bytes already read from the socket */
 };
@@ -58,7 +58,7 @@ void body_queue_stop(struct body_queue *queue);
 int body_queue_read(struct body_queue *queue, uint8_t *out, size_t cap, uint64_t deadline_ms,
                     size_t *n, struct tg_errmsg *msg);
 /* Consumer side; same contract as load_source.limit_buffers. */
-size_t body_queue_limit(struct body_queue *queue, size_t bytes);
+size_t body_queue_limit(struct body_queue *queue, bool is_short);
 /* Gets the whole input without consuming it. Returns false unless it has ended without an error, is
  * unread and fits one chunk. */
 bool body_queue_peek(struct body_queue *queue, struct slice *body);

@@ -80,9 +80,8 @@ static int internal_error(struct load_pipeline *pipeline, int err)
  * because an upload whose buffers are full does not notice that its client has gone. */
 static size_t limit_source_buffers(struct load_source *source, bool is_short)
 {
-    const size_t bytes = source->limit_buffers != NULL
-                             ? source->limit_buffers(source, is_short ? 0 : SIZE_MAX)
-                             : (size_t)BODY_CHUNKS_MAX * BODY_CHUNK_BYTES;
+    const size_t bytes = source->limit_buffers != NULL ? source->limit_buffers(source, is_short)
+                                                       : (size_t)BODY_CHUNKS_MAX * BODY_CHUNK_BYTES;
 
     return MIN(bytes, source->received);
 }

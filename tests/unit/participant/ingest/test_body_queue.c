@@ -153,14 +153,14 @@ static void test_lower_limit_frees_only_chunks_that_were_read(void **state)
     for (chunk[0] = 8; chunk[0] > 0; chunk[0]--)
         assert_int_equal(body_queue_push(&queue, chunk, sizeof chunk), chunk[0] == 1);
     for (size_t left = 8; left > 0; left--) {
-        assert_int_equal(body_queue_limit(&queue, 0) / sizeof chunk, left > 2 ? left : 2);
+        assert_int_equal(body_queue_limit(&queue, true) / sizeof chunk, left > 2 ? left : 2);
         assert_int_equal(resumes, left == 1);
         assert_int_equal(body_queue_read(&queue, chunk, sizeof chunk, UINT64_MAX, &n, &msg), 0);
         assert_int_equal(chunk[0], left);
     }
     assert_false(body_queue_push(&queue, chunk, sizeof chunk));
     assert_true(body_queue_push(&queue, chunk, 1));
-    assert_int_equal(body_queue_limit(&queue, SIZE_MAX), 8 * sizeof chunk);
+    assert_int_equal(body_queue_limit(&queue, false), 8 * sizeof chunk);
     body_queue_free(&queue);
 }
 

@@ -427,6 +427,11 @@ static void test_later_work_starves_no_waiter(void **state)
     gate_open_and_wait(&gates[1], 1);
 }
 
+static int fail_unless_can_defer(void *writer, struct lmdb_txn *txn)
+{
+    return store_writer_can_defer(writer, 100) ? txn->err : TG_BUSY;
+}
+
 static void test_nothing_is_deferred_ahead_of_a_long_queue(void **state)
 {
     struct fixture *fixture = *state;
@@ -442,9 +447,7 @@ static void test_nothing_is_deferred_ahead_of_a_long_queue(void **state)
     init_work(&items[0], fixture, &gate, 0);
     init_work(&items[1], fixture, &gate, 1);
     items[0].holds = true;
-    items[0].work.is_background = true; /* so it does not count */
-    items[1].work.essential = true;     /* or the full queue would refuse it */
-    items[0].work.bytes = items[1].work.bytes = STORE_WRITER_BATCH_BYTES / 2;
+    items[1].work.bytes = STORE_WRITER_BATCH_BYTES / 2;
     assert_int_equal(store_writer_submit(fixture->writer, &items[0].work), 0);
     gate_wait_entered(&gate);
     const bool before = store_writer_can_defer(fixture->writer, 100);
@@ -456,6 +459,10 @@ static void test_nothing_is_deferred_ahead_of_a_long_queue(void **state)
     assert_false(during);
     assert_true(has_space);
     assert_true(store_writer_can_defer(fixture->writer, 100));
+    /* Background work of the same size does not count. */
+    assert_int_equal(store_writer_run(fixture->writer, false, items[1].work.bytes,
+                                      fail_unless_can_defer, fixture->writer),
+                     0);
 }
 
 int main(void)
