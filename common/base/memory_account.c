@@ -5,9 +5,10 @@
  * Each budget knows how much its waiters hold. A waiter that would not fit even after all other accounts
  * had closed gives up, which breaks every cycle of waiters within a node.
  *
- * Accounts that may borrow need not give up. One borrows only while all the others together owe at most
- * borrow_bytes. The last one that borrowed can therefore always borrow the rest of its own borrow_bytes,
- * finish, and free its memory. This is the safe state of Dijkstra's banker's algorithm (EWD 108).
+ * Some accounts may first borrow from the budget's parent. One borrows only while all the others together
+ * owe at most borrow_bytes. As long as the parent has room, the last one that borrowed can therefore borrow
+ * the rest of its own borrow_bytes. If that is enough, it finishes and frees its memory.
+ * This is the safe state of Dijkstra's banker's algorithm (EWD 108).
  * A borrower's client may stop sending, though, so the others wait only while some borrower makes progress. */
 #include "common/base/memory_account.h"
 

@@ -167,10 +167,12 @@ bool memory_budget_is_contended(const struct memory_budget *budget)
 int memory_budget_fail(const struct memory_budget *budget, uint64_t bytes, struct tg_errmsg *msg)
 {
     budget = fullest(budget);
+    const uint64_t used = atomic_load(&budget->used) + atomic_load(&budget->borrowed);
+
     return tg_fail(msg, TG_NOMEM,
                    "memory limit exceeded: %s on this node use %" PRIu64 " of %" PRIu64
                    " MiB, and this one needs %" PRIu64 " MiB more; %s",
-                   budget->holders, (uint64_t)atomic_load(&budget->used) / MIB, budget->limit / MIB,
+                   budget->holders, used / MIB, budget->limit / MIB,
                    bytes / MIB + (bytes % MIB != 0), budget->advice);
 }
 

@@ -27,8 +27,9 @@ struct load_source {
     /* Whether a chunk of input, or its end, can be read without waiting for the sender. If not, the
      * load first finishes what it has. NULL means yes. */
     bool (*is_ahead)(struct load_source *source);
-    /* Tells the source whether memory is short, so that it buffers less input. Returns the bytes
-     * that its buffers may still take. May be NULL. */
+    /* Tells the source whether memory is short, so that it buffers less input. Returns the total
+     * bytes to charge for its buffers, including those already allocated. Called on the load's thread.
+     * If NULL, the load assumes buffers as large as a full body queue. */
     size_t (*limit_buffers)(struct load_source *source, bool is_short);
     /* Called when the load is ready for the body. May be NULL. */
     void (*accept)(struct load_source *source);

@@ -316,8 +316,9 @@ void admission_tick(struct admission *admission, uint64_t commit_ms, uint64_t no
 
 bool admission_is_overloaded(const struct admission *admission, uint64_t now_ms)
 {
+    uint64_t waited_ms = admission->memory_wait_ms;
+
     for (unsigned i = 0; i < ADMISSION_CLASSES; i++)
-        if (MAX(admission->classes[i].queued_ms, admission->memory_wait_ms) >= OVERLOADED_MS)
-            return now_ms - admission->ticked_ms < ADMISSION_TARGET_MS;
-    return false;
+        waited_ms = MAX(waited_ms, admission->classes[i].queued_ms);
+    return waited_ms >= OVERLOADED_MS && now_ms - admission->ticked_ms < ADMISSION_TARGET_MS;
 }

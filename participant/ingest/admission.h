@@ -90,10 +90,10 @@ struct admission {
     uint64_t lag_ms;          /* how late ticks are, for lack of CPU; a moving average */
     unsigned queued;          /* loads; may be read */
     unsigned active;          /* the sum of active_loads; may be read */
-    uint64_t free_memory;     /* bytes that loads could still allocate; set it before each tick */
-    uint64_t free_for_large;  /* the part of free_memory that large loads may use; set it too */
-    bool has_memory_waiters;  /* running loads wait to borrow memory; set it too */
-    uint64_t memory_wait_ms;  /* how long they have recently done so */
+    uint64_t free_memory;     /* bytes that loads could still allocate; set before each tick */
+    uint64_t free_for_large;  /* bytes that large loads could allocate; set before each tick */
+    bool has_memory_waiters;  /* running loads wait to borrow memory; set before each tick */
+    uint64_t memory_wait_ms;  /* how long running loads have recently waited to borrow */
     uint64_t starting_memory; /* bytes that the loads which have just begun may need */
     /* Bytes reserved for slow uploads, as of the last tick. */
     uint64_t growing_memory[ADMISSION_USERS];

@@ -150,7 +150,7 @@ static void test_a_waiter_gets_freed_memory(void **state)
 static struct memory_budget child = {
     .parent = &budget, .limit = 16 * MIB, .holders = "loads", .advice = "advice"};
 
-static uint64_t borrow_idle_ms = 60000;
+static uint64_t borrow_idle_ms;
 static atomic_bool stops_borrowing;
 
 /* Grows to 6 MiB in steps. Returns its argument if it got them. */
@@ -180,6 +180,7 @@ static void test_borrowers_finish_although_the_budget_stays_full(void **state)
     pthread_t threads[20];
     int granted = 0;
 
+    borrow_idle_ms = 60000;
     memory_budget_force(&child, 16 * MIB);
     atomic_store(&budget.peak, 0);
     for (int i = 0; i < 20; i++)
@@ -218,7 +219,44 @@ static void test_wait_behind_idle_borrowers(void **state)
     pthread_join(thread, &result);
     assert_null(result);
     assert_false(ends_reads);
+    atomic_store(&stops_borrowing, false);
+    atomic_store(&child.borrowed, 0);
     memory_budget_release(&child, 40 * MIB);
+}
+
+static struct memory_charge other_borrower;
+static int other_steps; /* that remain until other_borrower is freed */
+
+/* Lets the other borrower take one step in each sleep of a waiter, whatever the scheduler does. */
+int nanosleep(const struct timespec *span, struct timespec *left)
+{
+    if (other_steps == 0)
+        return clock_nanosleep(CLOCK_MONOTONIC, 0, span, left) == 0 ? 0 : -1;
+    assert_true(memory_charge_set(&other_borrower, other_borrower.bytes - 1));
+    if (--other_steps == 0) {
+        memory_account_close(other_borrower.account);
+        assert_true(memory_charge_set(&other_borrower, 0));
+    }
+    return 0;
+}
+
+static void test_wait_lasts_while_a_borrower_makes_progress(void **state)
+{
+    struct tg_errmsg msg;
+
+    borrow_idle_ms = 30;
+    memory_budget_force(&child, 16 * MIB);
+    atomic_store(&child.borrowed, 2 * MIB); /* by a third borrower */
+    memory_account_enter(memory_account_open(&(struct memory_account_options){
+        .budget = &child, .wait_ms = 1, .borrow_bytes = 8 * MIB, .borrow_idle_ms = 1}));
+    assert_true(memory_charge_set(&other_borrower, 5 * MIB));
+    memory_budget_fail(&child, MIB, &msg);
+    assert_non_null(strstr(msg.text, "loads on this node use 25 of 16 MiB"));
+    other_steps = 100;
+    assert_non_null(borrow(state));
+    assert_int_equal(other_steps, 0);
+    assert_int_equal(atomic_exchange(&child.borrowed, 0), 2 * MIB);
+    memory_budget_release(&child, 16 * MIB);
 }
 
 static void test_trims_near_the_limit_and_when_idle(void **state)
@@ -297,6 +335,7 @@ int main(void)
         cmocka_unit_test(test_a_waiter_gets_freed_memory),
         cmocka_unit_test(test_borrowers_finish_although_the_budget_stays_full),
         cmocka_unit_test(test_wait_behind_idle_borrowers),
+        cmocka_unit_test(test_wait_lasts_while_a_borrower_makes_progress),
         cmocka_unit_test(test_trims_near_the_limit_and_when_idle),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
