@@ -220,8 +220,11 @@ static bool try_grow(struct memory_account *a, size_t bytes, bool crowded)
                             memory_budget_limit_leaving(o->budget, SPARE_RESERVE))
             return false;
     }
+    const bool is_exempt =
+        want <= o->exempt_bytes &&
+        want - a->taken <= memory_budget_share(o->budget->parent, NULL, SPARE_LARGE);
     /* A thread outside the account, such as the loop with a finished chunk, can neither wait nor fail. */
-    const bool is_forced = want <= o->guaranteed_bytes || a != current;
+    const bool is_forced = want <= o->guaranteed_bytes || is_exempt || a != current;
     if (is_forced || !memory_budget_charge_leaving(o->budget, want - a->taken, spare)) {
         if (!is_forced &&
             (a->user == NULL || want - a->taken > memory_budget_share(o->budget, a->user, spare)))

@@ -25,6 +25,7 @@ struct memory_account_options {
     uint64_t user;                /* from fair_share_user(), or 0 */
     size_t small_bytes;           /* up to this, the account is small */
     size_t guaranteed_bytes;      /* granted even beyond the limits */
+    size_t exempt_bytes;          /* granted beyond the budget's limit while its parent has room */
     size_t step_bytes;            /* taken from the budget at a time; 0 for 64 KiB */
     /* What a large account is expected to need. It takes this much at once, and only if a quarter of
      * its own budget stays free, so that requests wait before they start instead of halfway. */

@@ -8,6 +8,7 @@
 
 #include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
+#include "formats/parquet/protocol.h"
 
 enum {
     QUEUED_MS_UNREFUSED = 50 * 1000, /* the longest delay of a load that must not be refused */
@@ -16,6 +17,7 @@ enum {
     COMPRESSION_RATIO = 8,
     MEMORY_PER_INPUT_BYTE = 4,
     LARGE_LOAD_MEMORY = 16 * 1024 * 1024,
+    PARQUET_LOAD_MEMORY = LARGE_LOAD_MEMORY + CONVERTER_MEMORY_MIN,
     FIRST_BUFFERS_BYTES = 4 * 1024 * 1024 /* for an upload of unknown length, even if it is empty */
 };
 
@@ -82,11 +84,12 @@ static bool may_wait(struct load *load, uint64_t ms)
 
 static uint64_t expected_memory(const struct load_request *request)
 {
-    const bool is_compressed =
-        request->options->compression != LOAD_PLAIN || request->options->is_parquet;
+    const bool is_compressed = request->options->compression != LOAD_PLAIN;
     const uint64_t input =
         MIN(request->size_hint, LARGE_LOAD_MEMORY) * (is_compressed ? COMPRESSION_RATIO : 1);
 
+    if (request->options->is_parquet && !request->is_empty)
+        return PARQUET_LOAD_MEMORY;
     if (request->is_empty || request->system || (input > 0 && input <= GUARANTEED_INPUT_BYTES))
         return 0;
     return input == 0 ? LARGE_LOAD_MEMORY : MIN(MEMORY_PER_INPUT_BYTE * input, LARGE_LOAD_MEMORY);
@@ -97,12 +100,14 @@ static bool lacks_memory(const struct load *load)
     struct memory_budget *memory = load->pipeline.context->memory;
     const uint64_t needed =
         may_be_empty(&load->request) ? (uint64_t)FIRST_BUFFERS_BYTES : LOAD_MEMORY_GUARANTEED;
+    const uint64_t converter_bytes = load->request.options->is_parquet ? CONVERTER_MEMORY_MIN : 0;
 
     /* A load of unknown length, or with a lower estimate, may still fit in a small account.
      * A load that is never queued would be refused here, so it needs only its guaranteed memory. */
-    if (load->ticket.memory == LARGE_LOAD_MEMORY && load->request.size_hint > 0 &&
+    if (load->ticket.memory >= LARGE_LOAD_MEMORY && load->request.size_hint > 0 &&
         needs_admission(&load->request))
-        return memory_available_for_large(memory, load->ticket.user) <= LOAD_SMALL_ACCOUNT_BYTES;
+        return memory_available_for_large(memory, load->ticket.user) <=
+               LOAD_SMALL_ACCOUNT_BYTES + converter_bytes;
     return load->ticket.memory > 0 && memory_budget_available(memory) <= needed &&
            memory_budget_share(memory, memory_budget_user(memory, load->ticket.user), 0) <= needed;
 }
@@ -287,6 +292,7 @@ int load_admission_check(struct load *load)
                                              .user = fair_share_user(load->request.user),
                                              .size = load->request.size_hint,
                                              .memory = expected_memory(&load->request)};
+    pipeline->is_memory_exempt = load->ticket.memory == 0;
     load->ticket.is_large = load->ticket.memory > LOAD_SMALL_ACCOUNT_BYTES;
     load->ticket.lacks_memory = lacks_memory(load);
     if (pipeline->node == 0)

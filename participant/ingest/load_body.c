@@ -653,6 +653,8 @@ static struct memory_account *open_account(struct load_pipeline *pipeline)
         .user = fair_share_user(pipeline->request->user),
         .small_bytes = LOAD_SMALL_ACCOUNT_BYTES,
         .guaranteed_bytes = pipeline->on_loop ? SIZE_MAX : LOAD_MEMORY_GUARANTEED,
+        /* Short rows can outgrow the guarantee, and borrowers may stay open for hours. */
+        .exempt_bytes = pipeline->is_memory_exempt ? LOAD_SMALL_ACCOUNT_BYTES : 0,
         .wait_ms = LOAD_MEMORY_WAIT_MS,
         .borrow_bytes = budget != NULL ? MAX(budget->limit / 8, BORROW_BYTES_MIN) : 0,
         .borrow_idle_ms = BORROW_IDLE_MS,
@@ -719,13 +721,24 @@ static void close_stages(struct load_pipeline *pipeline)
     error_log_close(&pipeline->log);
 }
 
+/* Stopping a load also ends its wait for memory, which is then not a refusal. */
+static int fail_memory_wait(struct load_pipeline *pipeline)
+{
+    struct tg_errmsg reason = {0};
+    const int err = check_worker(pipeline, &reason);
+
+    if (err == 0)
+        return load_pipeline_no_memory(pipeline);
+    return tg_fail(&pipeline->msg, err, "%.400s; the load was waiting for memory", reason.text);
+}
+
 int load_body_run(struct load_pipeline *pipeline)
 {
     TG_CHECK(!loop_is_current_thread(pipeline->context->loop));
     int err = run_stages(pipeline);
 
     if (memory_account_explain(pipeline->account, err, &pipeline->msg))
-        load_pipeline_no_memory(pipeline);
+        err = fail_memory_wait(pipeline);
     set_result(pipeline);
     close_stages(pipeline);
     return err;

@@ -24,6 +24,7 @@ struct load_pipeline {
     const struct load_options *options;
     struct load_source *source;
     struct load_result *result;
+    bool is_memory_exempt;    /* admission lets the load begin even if the loads' budget is full */
     struct live_request live; /* live.stopped may be set at any time */
     atomic_bool canceled;     /* may be set at any time */
     atomic_bool is_reading;   /* the worker is in its source; may be read at any time */

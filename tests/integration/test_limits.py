@@ -296,6 +296,42 @@ def test_idle_uploads_that_all_begin_to_send(cluster):
     wait_until("the memory is released", lambda: node.metric("tidegate_loads_memory_bytes") == 0)
 
 
+def test_small_load_and_abort_while_uploads_wait_for_memory(cluster):
+    c = cluster(1, 1, participant=["loads_memory_bytes=32m"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("w", "k INT, v STRING")
+    node, uploads = c.participants[0], []
+    headers = {"Transfer-Encoding": "chunked", "Expect": "100-continue"}
+    body = b"".join(b"%d\t%0100d\n" % (-k, k) for k in range(40000))
+    for n in range(21):
+        uploads.append(
+            tide.send(node.http, "PUT", "/api/d/w/_stream_load", headers | {"label": f"u{n}"})
+        )
+        assert uploads[-1].recv(100).startswith(b"HTTP/1.1 100")
+
+    def stay_open(sock):
+        with sock:
+            sock.sendall(tide.chunk(body))
+            return read_response(sock).json()["Message"]
+
+    with ThreadPoolExecutor(len(uploads)) as pool:
+        messages = pool.map(stay_open, uploads[1:])
+        wait_until(
+            "no more can be borrowed",
+            lambda: (
+                node.metric("tidegate_loads_memory_bytes") > 42 << 20
+                and node.metric("tidegate_memory_waiting")
+            ),
+        )
+        waiter = pool.submit(stay_open, uploads[0])
+        c.load_ok("w", b"1\ta\n" * 15000)  # needs more than its guaranteed memory
+        for n in range(len(uploads)):
+            assert c.two_phase({"label": f"u{n}", "txn_operation": "abort"})["status"] == "Success"
+            waiter.result()  # before further aborts free memory
+        assert {text.split("]")[0] for text in (waiter.result(), *messages)} == {"[CANCELLED"}
+    assert c.sql("SELECT count(*) FROM d.w")["data"] == [[15000]]
+
+
 def test_normalized_values_are_loaded_in_smaller_batches(cluster):
     c = cluster(1, 1, participant=["loads_memory_bytes=32m", "load_memory_bytes=16m"])
     c.sql("CREATE DATABASE d")

@@ -154,6 +154,19 @@ def test_memory_is_charged_as_it_grows(c):
     assert c.load_ok("t", file(24), PARQUET | {"where": "k = 0"})["NumberLoadedRows"] == 1
 
 
+def test_small_file_is_queued_unless_its_converter_fits(cluster, programs):
+    c = cluster(participant=["loads_memory_bytes=32m"], programs=programs)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    replace_converter(c, "exec sleep 600")
+    node, body = c.participants[0], parquet({"k": [1]})
+    request = (node.http, "PUT", "/api/d/t/_stream_load", PARQUET | {"Content-Length": len(body)})
+    with tide.send(*request, body):
+        tide.wait_until("a converter runs", lambda: converters(node))
+        with tide.send(*request, body):
+            tide.wait_until("a load is queued", lambda: node.metric("tidegate_loads_queued_total"))
+
+
 def test_stored_dictionaries_are_read_as_values():
     """Otherwise every batch carries the whole dictionary, which takes quadratic time."""
 

@@ -150,6 +150,25 @@ static void test_a_waiter_gets_freed_memory(void **state)
 static struct memory_budget child = {
     .parent = &budget, .limit = 16 * MIB, .holders = "loads", .advice = "advice"};
 
+static void test_exempt_bytes_are_limited_only_by_the_parent(void **state)
+{
+    struct memory_account *account = memory_account_open(
+        &(struct memory_account_options){.budget = &child, .exempt_bytes = 4 * MIB});
+    struct memory_charge charge = {0};
+
+    (void)state;
+    memory_account_enter(account);
+    memory_budget_force(&child, 16 * MIB);
+    assert_true(memory_charge_set(&charge, 4 * MIB));
+    assert_false(memory_charge_set(&charge, 4 * MIB + 1));
+    assert_true(memory_charge_set(&charge, 0));
+    memory_budget_force(&budget, 40 * MIB);
+    assert_false(memory_charge_set(&charge, MIB));
+    leave(account);
+    memory_budget_release(&budget, 40 * MIB);
+    memory_budget_release(&child, 16 * MIB);
+}
+
 static uint64_t borrow_idle_ms;
 static atomic_bool stops_borrowing;
 
@@ -334,6 +353,7 @@ int main(void)
         cmocka_unit_test(test_waiters_do_not_deadlock),
         cmocka_unit_test(test_a_waiter_gets_freed_memory),
         cmocka_unit_test(test_borrowers_finish_although_the_budget_stays_full),
+        cmocka_unit_test(test_exempt_bytes_are_limited_only_by_the_parent),
         cmocka_unit_test(test_wait_behind_idle_borrowers),
         cmocka_unit_test(test_wait_lasts_while_a_borrower_makes_progress),
         cmocka_unit_test(test_trims_near_the_limit_and_when_idle),
