@@ -43,9 +43,9 @@ foreach(name read_pin_snapshot pinned_read_close read_memory_begin read_memory_e
 endforeach()
 
 set(TIMEOUT_FACTOR 1)
-if(SANITIZE MATCHES "thread")
+if(SANITIZE)
   set(TIMEOUT_FACTOR 8)
-elseif(SANITIZE OR FUZZ)
+elseif(FUZZ)
   set(TIMEOUT_FACTOR 3)
 endif()
 

@@ -31,11 +31,27 @@ static void store(void *value, size_t size, uint64_t number)
     memcpy(value, &number, size); /* little-endian */
 }
 
+/* Few random columns are valid, and few schemas of valid columns. Reusing the columns keeps the two
+ * numbers of attempts from multiplying. */
+static void choose_column(void *column)
+{
+    static struct buf encoded[512];
+    struct buf *chosen = &encoded[random_below(sizeof encoded / sizeof *encoded)];
+    if (chosen->len > 0) {
+        assert_int_equal(record_decode(schema_column_record, buf_slice(chosen), column), 0);
+    } else {
+        generate(schema_column_record, column);
+        record_encode(schema_column_record, column, chosen);
+    }
+}
+
 /* Favours boundary values, which also makes cross-field checks likely to pass. */
 static void generate_value(const struct record_field *field, void *value)
 {
     const uint64_t numbers[] = {field->min, field->min, field->min + 1, field->max};
-    if (field->nested != NULL)
+    if (field->nested == schema_column_record)
+        choose_column(value);
+    else if (field->nested != NULL)
         generate(field->nested, value);
     else if (field->kind == RECORD_UINT)
         store(value, field->size, numbers[random_below(4)]);
