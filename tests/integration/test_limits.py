@@ -188,8 +188,9 @@ def test_load_memory_limit(cluster):
     node = c.participants[0]
     held = []
     try:
-        # Incomplete documents of 3 MiB hold half of the memory, with their buffers.
-        for i in range(2):
+        # Each incomplete document takes over 4 MiB, and its upload buffers 2 MiB more. The second
+        # makes memory short, so its buffers shrink to as little as 0.5 MiB.
+        for i, total in enumerate((6 << 20, 11 << 20)):
             sock = connect(node.http)
             held.append(sock)
             sock.sendall(
@@ -207,7 +208,7 @@ def test_load_memory_limit(cluster):
             sock.sendall(b'{"k": 1, "v": "' + b"x" * (3 << 20))
             wait_until(
                 "the document is read",
-                lambda: node.metric("tidegate_loads_memory_bytes") >= len(held) * (6 << 20),
+                lambda total=total: node.metric("tidegate_loads_memory_bytes") >= total,
             )
         # Small loads still succeed; a large one is rejected.
         c.load_ok("t", b"1\n", {"label": "small"})
