@@ -5,6 +5,7 @@
 #ifndef TG_COMMON_PROTO_MSG_REGISTER_H
 #define TG_COMMON_PROTO_MSG_REGISTER_H
 
+#include "common/proto/feature.h"
 #include "common/proto/log_point.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_peer.h"
@@ -13,9 +14,6 @@
 
 enum { UUID_BYTES = 37, PROGRAM_VERSION_BYTES = 32 };
 
-/* The feature levels of the clusters that this build serves. See docs/operate/upgrading.md. A state is
- * below the minimum only before its cluster has formed, or while it replays a log that began there. */
-enum { FEATURE_LEVEL_MIN = 2, FEATURE_LEVEL_MAX = 3 };
 /* Follows the name of a cluster or directory in the error that refuses it. */
 #define FEATURE_LEVEL_TOO_OLD                                                                      \
     "is at feature level 1, which this release does not support; run release 0.2.0 on all nodes, " \

@@ -14,6 +14,7 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/catalog/table_zones.h"
+#include "common/proto/feature.h"
 #include "common/proto/log_point.h"
 #include "coordinator/machine/state/age_map.h"
 #include "coordinator/machine/state/catalog.h"
@@ -87,6 +88,13 @@ void state_close(struct state *state);
 /* Estimated memory of the state. Visits every tablet and unfinished load, and may differ between
  * coordinators. */
 uint64_t state_bytes(const struct state *state);
+/* Whether the cluster's feature level has turned the feature on. While a log entry is applied, that
+ * is the level at which the entry was logged. */
+static inline bool state_has(const struct state *state, enum feature feature)
+{
+    return level_has(state->feature_level, feature);
+}
+
 /* The limits on new tablets and tables. Snapshots, planners, status queries and some commands visit
  * all of them in one turn of the loop, so these are what bounds such a turn. */
 uint32_t state_tablets_max(const struct state *state);

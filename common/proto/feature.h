@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Feature levels, and the features that they turn on. A cluster's level rises once all its nodes
+ * run a new release. Until then, no node may write or send what the previous release cannot read.
+ * See docs/internals/formats.md. */
+#ifndef TG_COMMON_PROTO_FEATURE_H
+#define TG_COMMON_PROTO_FEATURE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The levels of the clusters that this build serves. */
+enum { FEATURE_LEVEL_MIN = 2, FEATURE_LEVEL_MAX = 4 };
+
+/* The value of a feature is the level that turns it on. When FEATURE_LEVEL_MIN reaches that level,
+ * delete the feature and the branches for its absence. */
+enum feature {
+    /* A new partition or table may be placed on only a majority of its replicas. */
+    FEATURE_VACANT_REPLICAS = 4,
+};
+
+/* Whether a cluster at `level` has the feature. A participant passes the level from a response of
+ * the leader; a coordinator calls state_has. */
+static inline bool level_has(uint32_t level, enum feature feature)
+{
+    return level >= (uint32_t)feature;
+}
+
+#endif
