@@ -14,7 +14,7 @@ enum { FEATURE_LEVEL_MIN = 2, FEATURE_LEVEL_MAX = 4 };
 /* The value of a feature is the level that turns it on. When FEATURE_LEVEL_MIN reaches that level,
  * delete the feature and the branches for its absence. */
 enum feature {
-    /* A new partition or table may be placed on only a majority of its replicas. */
+    /* A new partition of an existing table may be placed on only a majority of its replicas. */
     FEATURE_VACANT_REPLICAS = 4,
 };
 

@@ -433,6 +433,36 @@ def test_replicas_spread_and_survive_a_host(cluster):
 
 
 @pytest.mark.long
+def test_new_partitions_after_one_of_three_is_dropped(cluster):
+    c = cluster(1, 3)
+    c.wait_online(3)
+    c.sql("CREATE DATABASE d")
+    c.sql(
+        "CREATE TABLE d.t (day DATE NOT NULL) DUPLICATE KEY(day)"
+        " AUTO PARTITION BY RANGE(date_trunc(day, 'day')) () DISTRIBUTED BY HASH(day) BUCKETS 1"
+    )
+    c.load_ok("t", "2027-01-01\n")
+    first, second, third = (by_id(c)[node] for node in (1, 2, 3))
+    third.kill()
+    c.wait_online(2)
+    admin(c, "drop", 3)
+
+    c.load_ok("t", "2027-01-02\n")
+    c.sql("ALTER TABLE d.t ADD PARTITION later VALUES [('2027-02-01'), ('2027-02-02'))")
+    c.load_ok("t", "2027-02-01\n")
+    wait_until("the missing replicas are reported", lambda: nodes(c)[1]["tablets_low"] == 3)
+    c.sql("CREATE TABLE d.staging LIKE d.t")
+    with pytest.raises(AssertionError, match="enough backend.*add a participant"):
+        c.create_table("three", "k INT", replicas=3)
+
+    added = c.add_participant()
+    wait_settled(c, lambda found: len(found) == 3 and found[4]["tablets"] >= 3)
+    first.kill()
+    second.kill()
+    assert len(c.scan("t", node=added.http)) == 3
+
+
+@pytest.mark.long
 def test_unsafe_drop_is_rejected(cluster):
     c = start(cluster)
     c.load_ok("t", b"1,a\n", {"column_separator": ","})

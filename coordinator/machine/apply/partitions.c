@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <search.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/catalog/partition_key.h"
@@ -64,9 +65,20 @@ int placement_check(const struct placement *placement, uint32_t replication, str
     if (placement->count < replication)
         return tg_fail(msg, TG_REFUSED,
                        "Failed to find enough backend, please check the replication num, "
-                       "replication num: %u, available backends: %u",
+                       "replication num: %u, available backends: %u; start or add a participant, "
+                       "or set a lower replication_num",
                        replication, placement->count);
     return 0;
+}
+
+int placement_check_partition(const struct state *state, const struct placement *placement,
+                              const struct table *table, struct tg_errmsg *msg)
+{
+    const bool has_majority = placement->count > table->replication / 2u;
+
+    if (has_majority && state_has(state, FEATURE_VACANT_REPLICAS))
+        return 0;
+    return placement_check(placement, table->replication, msg);
 }
 
 static uint32_t gcd(uint32_t a, uint32_t b)
@@ -83,8 +95,9 @@ static uint32_t gcd(uint32_t a, uint32_t b)
 static void place_replicas(uint64_t *turn, const struct placement *placement,
                            uint32_t placed[NODES_MAX], struct tablet *tablet)
 {
-    uint32_t copies = tablet->replica_count = tablet->table->replication;
-    TG_CHECK(copies > 0 && copies <= placement->count);
+    const uint32_t copies = MIN(tablet->table->replication, placement->count);
+    TG_CHECK(copies > tablet->table->replication / 2u);
+    tablet->replica_count = (uint8_t)copies;
     uint32_t round = placement->count / gcd(placement->count, copies); /* until a set recurs */
     uint64_t rotation = *turn / copies / round;
     uint8_t crowding[NODES_MAX] = {0};
@@ -353,7 +366,7 @@ int apply_partition_add(struct state *state, const struct command_partitions *co
         placement_add(state, &state->participants.list[i].node, 1, &placement);
     err = partitions_stage(state, table, command, &staged, &result->msg);
     if (err == 0 && staged.count > 0)
-        err = placement_check(&placement, table->replication, &result->msg);
+        err = placement_check_partition(state, &placement, table, &result->msg);
     for (uint32_t i = 0; err == 0 && i < staged.count; i++)
         partition_create(state, table, &staged.list[i], &placement);
     result->repeated = err == 0 && staged.count == 0;

@@ -159,7 +159,7 @@ static int stage(struct state *state, struct table *table, struct table_action *
     like.bucket_count = action->buckets;
     like.first_tablet = 0;
     placement_add(state, command->candidates, command->candidate_count, &placement);
-    int err = placement_check(&placement, table->replication, msg);
+    int err = placement_check_partition(state, &placement, table, msg);
     if (err == 0)
         err = partitions_check_limits(state, table,
                                       &(struct partition_map){.count = 1, .list = &like}, msg);

@@ -198,7 +198,8 @@ static void test_default_replication(void **state)
     expect_error(f, QUERY_STATEMENT, "", "",
                  "CREATE TABLE y (k INT) DISTRIBUTED BY HASH(k) BUCKETS 1", TG_REFUSED,
                  "Failed to find enough backend, please check the replication num, replication "
-                 "num: 3, available backends: 0");
+                 "num: 3, available backends: 0; start or add a participant, or set a lower "
+                 "replication_num");
 }
 
 static void test_placement_on_live_nodes(void **state)
