@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 import tide
+from object_server import ObjectServer
 
 pytestmark = pytest.mark.parquet
 
@@ -89,6 +90,46 @@ def test_job_and_catalog(cluster):
     export("stop", "d.t")
     assert c.sql("SHOW HOLDS FROM d.u")["data"] == []
     get("namespaces/d/tables/u", "root:", 404)
+
+
+@pytest.mark.parametrize("source", ["t", "DATABASE"])
+def test_catalog_serves_only_exports_whose_owner_may_load(cluster, source):
+    """The owner can edit the files in a bucket of their own."""
+    c = cluster()
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (k INT) DUPLICATE KEY(k)")
+    c.sql("CREATE USER eve IDENTIFIED BY 'pw'")
+    c.sql("GRANT SELECT_PRIV, ALTER_PRIV ON d.* TO eve")
+
+    def get(path):
+        return c.leader().get("/iceberg/v1/namespaces/d/tables" + path).json()
+
+    def is_withheld():
+        return "'eve' of export e lacks LOAD_PRIV" in str(get("/t")) and not get("")["identifiers"]
+
+    with ObjectServer() as s3:
+        keys = f"'s3.endpoint' = '{s3.url}', 's3.access_key' = 'a', 's3.secret_key' = 'b'"
+        body = json.dumps(
+            {"stmt": f"CREATE EXPORT e ON {source} TO 's3://b/e' PROPERTIES ({keys})"}
+        )
+        eve = "Basic " + base64.b64encode(b"eve:pw").decode()
+        created = tide.request(c.address(), "POST", "/api/query/default_cluster/d", body, auth=eve)
+        assert created.json()["code"] == 0, created.text()
+        tide.wait_until("it is exported", lambda: "has not been exported" not in str(get("/t")))
+        assert is_withheld()
+
+        c.sql("GRANT LOAD_PRIV ON d.t TO eve")
+        assert get("/t")["metadata-location"].startswith("s3://b/e/")
+
+        # Another person who gets the name does not answer for the bucket.
+        c.sql("DROP USER eve")
+        c.sql("CREATE USER eve IDENTIFIED BY 'other'")
+        c.sql("GRANT SELECT_PRIV, LOAD_PRIV ON d.t TO eve")
+        assert is_withheld()
+
+        c.sql(f"CREATE EXPORT d.later ON t TO '{c.folder}/exports/t'")
+        served = tide.wait_until("it is served", lambda: get("/t").get("metadata-location"))
+        assert served.startswith("file://")
 
 
 @pytest.mark.long

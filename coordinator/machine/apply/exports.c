@@ -13,6 +13,7 @@
 #include "coordinator/machine/apply/instants.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/state/dependents.h"
+#include "coordinator/machine/state/txn_access.h"
 
 #define TTL_REASON "rows expire without a change that could be exported"
 
@@ -44,17 +45,40 @@ static const struct job *export_with_hold(const struct state *state, const struc
     return sscanf(hold->name, "export/%" SCNu64, &id) == 1 ? jobs_find(&state->jobs, id) : NULL;
 }
 
-const struct job *export_of(const struct state *state, const struct table *table)
+/* Whether readers of our catalog may be sent to the job's location. The owner chose that location and may
+ * be able to edit its files, so the owner must be allowed to change the table's rows anyway. */
+static bool is_trusted(const struct state *state, const struct job *job)
 {
-    const struct job *found = NULL;
+    const uint64_t owned_us = jobs_definition(&state->jobs, job)->changed_us;
+
+    return job_allows(state, job, job->owner, PRIV_LOAD) &&
+           users_is_owner(&state->users, job->owner, job->owner, owned_us);
+}
+
+const struct job *export_of(const struct state *state, const struct table *table,
+                            struct tg_errmsg *msg)
+{
+    const struct job *found = NULL, *untrusted = NULL;
 
     for (uint32_t i = 0; i < table->retention.hold_count; i++) { /* oldest first */
         const struct job *job = export_with_hold(state, &table->retention.holds[i]);
 
-        if (job != NULL && job->lake.progress.number > 0 &&
-            (found == NULL || (found->failed && !job->failed)))
+        if (job == NULL || job->lake.progress.number == 0)
+            continue;
+        if (!is_trusted(state, job))
+            untrusted = job;
+        else if (found == NULL || (found->failed && !job->failed))
             found = job;
     }
+    if (found == NULL && untrusted != NULL)
+        tg_fail(
+            msg, TG_NOT_FOUND,
+            "table %s is not in the catalog: the owner '%s' of export %s lacks LOAD_PRIV on the "
+            "table, or was dropped; grant it if that user may change the rows, or export to "
+            "another location as a user who has it",
+            table->name, untrusted->owner, untrusted->name);
+    else if (found == NULL)
+        tg_fail(msg, TG_NOT_FOUND, "table %s has not been exported; see SHOW EXPORT", table->name);
     return found;
 }
 

@@ -29,9 +29,11 @@ bool export_may_retry(const struct job *job, const struct table *table);
 struct export_point export_next_set(const struct job *job);
 /* The version that the hold of a job on a live table keeps. */
 version_t export_held_version(const struct table *table, const struct job *job);
-/* The oldest export of a live table that has metadata, or NULL. Those that an error has paused come
- * last. */
-const struct job *export_of(const struct state *state, const struct table *table);
+/* Returns the export whose metadata our Iceberg catalog serves for a live table: the oldest that has
+ * metadata and whose owner may load the table. Exports that an error has paused come last. If there is
+ * none, returns NULL and says why in `msg`, which may be NULL. */
+const struct job *export_of(const struct state *state, const struct table *table,
+                            struct tg_errmsg *msg);
 /* The highest use of a limit on files among the table's exports, in percent; 0 without exports. */
 uint32_t export_used_percent(const struct state *state, const struct table *table);
 /* TG_REFUSED if the table is exported and `draft` has a row TTL. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The responses of the Iceberg REST catalog. A table is in it once an export of it has written metadata,
- * which a participant fetches, because coordinators never contact a location. */
+/* The responses of the Iceberg REST catalog. export_of() decides which tables the catalog has. A participant
+ * fetches their metadata, because coordinators never contact a location. */
 #include <string.h>
 
 #include "common/proto/msg_task.h"
@@ -18,7 +18,7 @@ static const struct table *listed_table(const struct op_call *call, const struct
     const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
 
     return job->kind == EXPORT_JOB && job->db == db->id && table_is_live(table) &&
-                   export_of(state, table) == job &&
+                   export_of(state, table, NULL) == job &&
                    op_authorize(call, PRIV_SELECT, db->name, table->name, NULL) == 0
                ? table
                : NULL;
@@ -137,10 +137,9 @@ static int fetch_table(struct op_call *call, struct tg_errmsg *msg)
 
     if (err != 0 || (err = op_find_table(call, &table, msg)) != 0)
         return err;
-    const struct job *job = export_of(op_state(call), table);
+    const struct job *job = export_of(op_state(call), table, msg);
     if (job == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "table %s has not been exported; see SHOW EXPORT",
-                       table->name);
+        return TG_NOT_FOUND;
     const struct job_nodes nodes = job_usable_nodes(&(struct job_view){
         .state = op_state(call), .health = call->context.health, .now_ms = op_now_ms(call)});
     /* The id differs for each request, and is never 0. */
