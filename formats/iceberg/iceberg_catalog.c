@@ -13,7 +13,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/checksum.h"
-#include "formats/iceberg/iceberg_state.h"
+#include "formats/iceberg/iceberg_metadata.h"
 
 #define COMMIT_PROPERTY "tidegate.commit"
 #define REFS_PROPERTY   "tidegate.refs" /* tells the tag of a dropped savepoint from a foreign one */
@@ -251,7 +251,8 @@ static void print_updates(struct update *u, uint64_t their_number)
     /* The catalog writes a metadata file for each update, and only it knows which are old. */
     buf_printf(u->out,
                "],\"updates\":[{\"action\":\"set-properties\",\"updates\":{\"" COMMIT_PROPERTY
-               "\":\"%" PRIu64 "\",\"" REFS_PROPERTY "\":\"%" PRIu64
+               "\":\"%" PRIu64 "\",\"" REFS_PROPERTY "\":\"%" PRIu64 "\",\"" ICEBERG_GC_PROPERTY
+               "\":\"false"
                "\",\"write.metadata.delete-after-commit.enabled\":\"true\"}}",
                number_of(u->ours, "last-sequence-number"), sum_refs(u->ours));
     EACH_MEMBER (iter, json_value_get(u->theirs, "refs"), name, value)

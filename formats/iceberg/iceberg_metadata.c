@@ -422,7 +422,8 @@ void iceberg_write_metadata(const struct iceberg_state *state, struct buf *out)
                "],\"default-spec-id\":0,\"partition-specs\":[{\"spec-id\":0,\"fields\":[]}],"
                "\"last-partition-id\":999,\"default-sort-order-id\":0,"
                "\"sort-orders\":[{\"order-id\":0,\"fields\":[]}],"
-               "\"properties\":{\"" STATE_PROPERTY "\":\"%016" PRIx64 "\"},",
+               "\"properties\":{\"" ICEBERG_GC_PROPERTY "\":\"false\","
+               "\"" STATE_PROPERTY "\":\"%016" PRIx64 "\"},",
                state->self.id);
     if (state->current.version != 0)
         print_refs(state, out);
@@ -438,7 +439,16 @@ void iceberg_write_metadata(const struct iceberg_state *state, struct buf *out)
     buf_append_str(out, "],\"metadata-log\":[]}");
 }
 
-int iceberg_read_state_id(struct slice metadata, uint64_t *id)
+/* Returns the value of a table property, which is empty if the table lacks the property. */
+static struct slice property_of(const struct json_doc *metadata, const char *name)
+{
+    const struct json_value *all = json_value_get(json_doc_root(metadata), "properties");
+    const struct json_value *value = all != NULL ? json_value_get(all, name) : NULL;
+
+    return value != NULL ? json_value_text(value) : slice_str("");
+}
+
+int iceberg_read_properties(struct slice metadata, struct iceberg_properties *properties)
 {
     struct json_doc *doc = NULL;
     char text[17] = "", *end;
@@ -446,11 +456,11 @@ int iceberg_read_state_id(struct slice metadata, uint64_t *id)
 
     if (err != 0)
         return err == TG_NOMEM ? err : TG_CONFLICT;
-    const struct json_value *value = json_value_get(json_doc_root(doc), "properties");
-    if (value != NULL && (value = json_value_get(value, STATE_PROPERTY)) != NULL &&
-        json_value_text(value).len == sizeof text - 1)
-        memcpy(text, json_value_text(value).data, sizeof text - 1);
+    const struct slice id = property_of(doc, STATE_PROPERTY);
+    if (id.len == sizeof text - 1)
+        memcpy(text, id.data, id.len);
+    properties->gc_enabled = !slice_equal_str(property_of(doc, ICEBERG_GC_PROPERTY), "false");
     json_doc_close(doc);
-    *id = strtoull(text, &end, 16);
+    properties->state_id = strtoull(text, &end, 16);
     return end == text + sizeof text - 1 ? 0 : TG_CONFLICT;
 }

@@ -28,8 +28,17 @@ void iceberg_write_manifest_list(const struct iceberg_state *state,
                                  const struct iceberg_snapshot *snapshot, struct buf *out);
 void iceberg_write_metadata(const struct iceberg_state *state, struct buf *out);
 
-/* Finds the id of the state that untrusted metadata names. Returns 0, TG_NOMEM, or TG_CONFLICT if it is
+/* Our tables have this property set to "false", which makes Iceberg's procedures refuse to delete files.
+ * They would take our private files for orphans, because no manifest names those. */
+#define ICEBERG_GC_PROPERTY "gc.enabled"
+
+/* The table properties that an export reads back. */
+struct iceberg_properties {
+    uint64_t state_id;
+    bool gc_enabled; /* true in the metadata that 0.3.0 and earlier wrote */
+};
+/* Reads the properties of untrusted metadata. Returns 0, TG_NOMEM, or TG_CONFLICT if the metadata is
  * not ours. */
-int iceberg_read_state_id(struct slice metadata, uint64_t *id);
+int iceberg_read_properties(struct slice metadata, struct iceberg_properties *properties);
 
 #endif

@@ -111,14 +111,14 @@ static int find_newest(struct lake_location *l, uint64_t known, uint64_t *number
     return err;
 }
 
-static int get_metadata(struct lake_location *l, uint64_t number, struct buf *json, uint64_t *id,
-                        struct tg_errmsg *msg)
+static int get_metadata(struct lake_location *l, uint64_t number, struct buf *json,
+                        struct iceberg_properties *properties, struct tg_errmsg *msg)
 {
     char name[ICEBERG_NAME_BYTES];
 
     iceberg_metadata_name(number, name);
     int err = object_store_get(l->store, name, ICEBERG_METADATA_BYTES_MAX, json, msg);
-    if (err == 0 && (err = iceberg_read_state_id(buf_slice(json), id)) != 0)
+    if (err == 0 && (err = iceberg_read_properties(buf_slice(json), properties)) != 0)
         return err == TG_NOMEM ? no_memory(msg) : foreign(l, msg);
     return err;
 }
@@ -126,11 +126,11 @@ static int get_metadata(struct lake_location *l, uint64_t number, struct buf *js
 int lake_location_read_metadata(struct lake_location *l, uint64_t *number, struct buf *json,
                                 struct tg_errmsg *msg)
 {
-    uint64_t id;
-    int err = get_metadata(l, *number, json, &id, msg);
+    struct iceberg_properties unused;
+    int err = get_metadata(l, *number, json, &unused, msg);
 
     if (err == TG_NOT_FOUND && (err = find_newest(l, *number, number, msg)) == 0)
-        err = get_metadata(l, *number, json, &id, msg);
+        err = get_metadata(l, *number, json, &unused, msg);
     return err;
 }
 
@@ -173,10 +173,12 @@ int lake_location_get_private(struct lake_location *l, struct iceberg_object obj
 static int read_state(struct lake_location *l, uint64_t number, struct buf *bytes,
                       struct tg_errmsg *msg)
 {
-    struct iceberg_object object = {.number = number};
+    struct iceberg_properties properties = {0};
     char name[ICEBERG_NAME_BYTES];
-    int err = get_metadata(l, number, bytes, &object.id, msg);
+    int err = get_metadata(l, number, bytes, &properties, msg);
+    const struct iceberg_object object = {number, properties.state_id};
 
+    l->gc_enabled = properties.gc_enabled;
     iceberg_object_name(object, ICEBERG_STATE, name);
     if (err == 0)
         err = object_store_get(l->store, name, ICEBERG_STATE_BYTES_MAX, bytes, msg);
@@ -308,6 +310,8 @@ int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *m
         err = lake_location_load(l, self.number - 1, msg);
     /* The server may return any state under our name, and the winner goes on from its version. */
     *won = memcmp(&l->state.self, &self, sizeof self) == 0 && l->state.current.version == version;
+    if (*won)
+        l->gc_enabled = false;
     return err;
 }
 

@@ -17,6 +17,7 @@ struct lake_location {
     struct buf uncommitted;      /* names of ICEBERG_NAME_BYTES */
     uint8_t used_percent;        /* of the nearest limit on files, at the last load or commit */
     bool may_lead_catalog;       /* a catalog may have an earlier commit, so tidying does nothing */
+    bool gc_enabled; /* the newest commit lets other programs delete files; the next will not */
 };
 
 /* Deletes what was written for a commit that was never attempted, as far as it can. */

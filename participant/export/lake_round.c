@@ -474,6 +474,7 @@ static int prepare(struct exporter *r, bool *changed)
         }
     }
     *changed |= lake_catalog_claim(r->catalog, state);
+    *changed |= r->location.gc_enabled;
     *changed |= set_tags(r);
     *changed |= release_saved(r);
     *changed |= iceberg_expire(state, now_us, keep_us(r));

@@ -67,7 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     TG_CHECK_MEMORY(buf_cstr(&name) != NULL);
     iceberg_object_parse(buf_cstr(&name), &object, &(enum iceberg_kind){0});
     iceberg_metadata_number(buf_cstr(&name));
-    iceberg_read_state_id(slice_of(data, size), &object.id);
+    iceberg_read_properties(slice_of(data, size), &(struct iceberg_properties){0});
     use_catalog_table(data, size);
     if (record_decode(iceberg_state_record, slice_of(data, size), &state) == 0)
         use_state(&state, "data/1-0000000000000001.parquet");

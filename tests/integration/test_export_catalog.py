@@ -130,6 +130,23 @@ def refusal(export, statement):
     return str(result)
 
 
+def test_tables_forbid_cleaning_by_other_programs(shared, catalog):
+    export = catalog.export(shared, "gc").start()
+    table = catalog.check(export)
+    export.sql("PAUSE EXPORT @")
+    # Without the property, the table is as 0.3.0 wrote it. No row changes from here on.
+    for metadata in table.metadata, catalog.table:
+        assert metadata["properties"].pop("gc.enabled") == "false"
+    (export.folder / f"metadata/v{table.number}.metadata.json").write_text(
+        json.dumps(table.metadata)
+    )
+    export.sql("RESUME EXPORT @")
+    updated = export.wait(lambda newest: newest.number > table.number)
+    for metadata in updated.metadata, catalog.table:
+        assert metadata["properties"]["gc.enabled"] == "false"
+    assert catalog.check(export).number == table.number + 1
+
+
 def test_outage_shows_as_lag_and_deletes_nothing(shared, catalog):
     export = catalog.export(shared, "outage").start()
     number, refused = catalog.check(export).number, []

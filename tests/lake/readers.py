@@ -231,6 +231,7 @@ class Spark(Reader):
             "spark.sql.warehouse.dir": folder,
             "spark.sql.codegen.wholeStage": False,  # compiling takes longer than these queries
             "spark.sql.codegen.factoryMode": "NO_CODEGEN",
+            "spark.sql.extensions": "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions",
             "spark.ui.enabled": False,
             "spark.ui.showConsoleProgress": False,
             "spark.sql.catalog.lake": "org.apache.iceberg.spark.SparkCatalog",

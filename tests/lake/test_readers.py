@@ -22,7 +22,7 @@ import tide
 from export_history import MODES, PARTITIONED, DatabaseExport, Export, History, start_histories
 from minio_server import ExpiringKeys, Minio
 from object_server import SECRET
-from readers import READERS, Filter, from_arrow, plain, s3_properties
+from readers import READERS, Filter, Spark, from_arrow, plain, s3_properties
 from tide import wait_until
 
 pytestmark = pytest.mark.timeout(3600)
@@ -468,3 +468,15 @@ def test_stale_task(lake):
     writer.start()
     c.wait_healthy()
     compare_all(history, random)
+
+
+def test_spark_refuses_to_clean_an_export(lake):
+    export = LakeExport(lake, "cleaned", "(k INT, v INT) UNIQUE KEY(k)").start()
+    export.insert([1, 2])
+    export.check()
+    [spark] = (reader.session for reader in lake.readers if isinstance(reader, Spark))
+    for procedure in "remove_orphan_files", "expire_snapshots":
+        with pytest.raises(Exception, match="GC is disabled"):
+            spark.sql(f"CALL lake.system.{procedure}('d.cleaned')").collect()
+    export.insert([1], 5)
+    lake.compare("cleaned", None, export.scan(export.check().version))

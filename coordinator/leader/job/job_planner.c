@@ -666,13 +666,16 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
     const uint64_t name = follows_names(view, job) ? sum_name(table) : 0;
     const bool is_current = job->lake.progress.number > 0 && job->lake.progress.version >= version;
     planner->round.is_first = job->lake.is_table_job && job->lake.progress.number == 0;
-    if ((is_idle(view, planner) && planner->round.version == version &&
-         planner->round.savepoints == savepoints && planner->round.name == name) ||
+    const bool is_unchanged =
+        planner->round.version == version && planner->round.savepoints == savepoints &&
+        planner->round.name == name && planner->round.feature_level == view->state->feature_level;
+    if ((is_idle(view, planner) && is_unchanged) ||
         awaits_turn(planner, view->now_ms + (is_current ? CURRENT_EXPORT_DELAY_MS : 0)))
         return;
     planner->round.is_done = false;
     planner->round.version = version;
     planner->round.savepoints = savepoints;
+    planner->round.feature_level = view->state->feature_level;
     planner->round.needs_recheck |= planner->round.name != name;
     planner->round.name = name;
     if (name != 0 && database_export_name_collides(&view->state->catalog, table)) {

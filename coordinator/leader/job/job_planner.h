@@ -67,6 +67,7 @@ struct job_planner {
         version_t version;         /* this and the next: of the table, when that round started */
         uint64_t savepoints;       /* a checksum */
         uint64_t name;             /* of a table job, likewise: a checksum */
+        uint32_t feature_level;    /* likewise; a round after an upgrade updates the metadata */
         bool needs_recheck;        /* see EXPORT_RECHECK_MS */
         bool is_first;             /* the first export of a table job, which may take hours */
         uint64_t failing_since_ms; /* the first of the slot's failures in a row */
