@@ -14,7 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/base/whole_file.h"
-#include "common/s3/key_cache.h"
+#include "common/s3/credentials_cache.h"
 #include "common/s3/object_client.h"
 
 struct storage {
@@ -136,11 +136,11 @@ int storage_list(struct storage *s, struct buf *names, struct tg_errmsg *msg)
 }
 
 /* All storages of the process share their temporary keys. */
-static struct key_source *shared_keys;
+static struct credentials_source *shared_keys;
 
 static void open_keys(void)
 {
-    shared_keys = key_cache_open(NULL);
+    shared_keys = credentials_cache_open(NULL);
 }
 
 static int open_s3(struct storage *s, const char *url, uint64_t retry_s, struct tg_errmsg *msg)

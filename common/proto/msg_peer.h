@@ -66,10 +66,10 @@ RECORD_DECLARE(peer_report, PEER_REPORT_FIELDS);
     F(ARRAY(RECORD(peer_report), count, NODES_MAX), peers) /* includes the node itself */
 RECORD_DECLARE(node_evidence, NODE_EVIDENCE_FIELDS);
 
-#define PEER_VERDICT_FIELDS(F)   \
-    F(UINT(node_id), node)       \
-    F(CHARS(ADDRESS_BYTES), rpc) \
+#define PARTICIPANT_VERDICT_FIELDS(F) \
+    F(UINT(node_id), node)            \
+    F(CHARS(ADDRESS_BYTES), rpc)      \
     F(UINT(uint8_t), cause) /* enum slow_cause */
-RECORD_DECLARE(peer_verdict, PEER_VERDICT_FIELDS);
+RECORD_DECLARE(participant_verdict, PARTICIPANT_VERDICT_FIELDS);
 
 #endif

@@ -150,7 +150,8 @@ RECORD_DECLARE(visible_version, VISIBLE_VERSION_FIELDS);
     F(ADDED(UINT(rowset_id)), since_rowset) /* loads with lower ids began before the phase */ \
     /* Why the node is not ready or, if it is stopping, why it is needed; else "". */         \
     F(ADDED(CHARS(HEARTBEAT_REASON_BYTES)), reason)                                           \
-    F(ADDED(LIST(RECORD(peer_verdict), peer_count, NODES_MAX)), peers) /* all participants */ \
+    F(ADDED(LIST(RECORD(participant_verdict), peer_count, NODES_MAX)),                        \
+      peers)                   /* all participants */                                         \
     F(ADDED(BOOL), wants_sync) /* an idle node should sync, to measure its disk */
 MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 

@@ -13,19 +13,20 @@
 
 struct object_options;
 
-/* Supplies the keys for settings with `credentials` or a role; see key_cache.h. Thread-safe. */
-struct key_source {
+/* Supplies the keys for settings with `credentials` or a role; see credentials_cache.h. Thread-safe. */
+struct credentials_source {
     /* Replaces `keys` with an access key, a secret key and a session token, each with its NUL, for one
      * request; or with nothing for an anonymous one. `was_rejected` asks for newer keys than the last.
-     * Errors: TG_REFUSED, TG_INVALID, and those of key_providers.h. */
-    int (*get)(struct key_source *source, const struct object_options *options, const char *service,
-               const char *url, bool was_rejected, struct buf *keys, struct tg_errmsg *msg);
+     * Errors: TG_REFUSED, TG_INVALID, and those of credentials_providers.h. */
+    int (*get)(struct credentials_source *source, const struct object_options *options,
+               const char *service, const char *url, bool was_rejected, struct buf *keys,
+               struct tg_errmsg *msg);
     const char *ca_file; /* for requests with the node's identity; may be NULL */
 };
 
 struct object_options {
     struct object_settings settings;
-    struct key_source *keys;         /* may be NULL if the settings do not need it */
+    struct credentials_source *keys; /* may be NULL if the settings do not need it */
     const struct host_policy *hosts; /* NULL allows any host, and the proxies of the environment */
     const atomic_bool *stop;         /* optional; once set, calls fail with TG_CANCELED */
     uint64_t retry_ms;   /* for how long temporary errors are retried without progress */
@@ -38,7 +39,7 @@ static inline struct clock *object_options_clock(const struct object_options *op
     return options->clock != NULL ? options->clock : clock_system();
 }
 
-/* Borrows the result of a key_source. */
+/* Borrows the result of a credentials_source. */
 static inline void object_settings_set_keys(struct object_settings *s, const struct buf *keys)
 {
     if (keys->len == 0)

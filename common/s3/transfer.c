@@ -107,7 +107,7 @@ static bool has_temporary_keys(const struct transfer *t, const struct transfer_r
 static int get_keys(const struct transfer *t, const struct transfer_request *r, bool was_rejected,
                     struct buf *keys, struct tg_errmsg *msg)
 {
-    struct key_source *source = t->options.keys;
+    struct credentials_source *source = t->options.keys;
 
     TG_CHECK(source != NULL);
     return source->get(source, &t->options, service_of(t, r), r->url, was_rejected, keys, msg);

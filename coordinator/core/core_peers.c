@@ -14,7 +14,7 @@
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "coordinator/core/core_parts.h"
-#include "coordinator/leader/health/peer_verdict.h"
+#include "coordinator/leader/health/coordinator_verdict.h"
 
 enum { ADDRESS_WARNING_INTERVAL_MS = 60000, TERM_TIMEOUT_MS = 500 };
 enum { HAND_OVER_TRIES = 4, HAND_OVER_RETRY_US = 1500000, CUT_OFF_ROUNDS = 10 };
@@ -227,7 +227,7 @@ static void hand_over(struct coordinator_core *core, uint64_t to, uint64_t now_u
 static void check_cut_off(struct coordinator_core *core, uint64_t now_us)
 {
     const struct peer_table *peers = &core->peers.table;
-    const uint64_t theirs = peer_verdict_leader_of_others(peers, now_us);
+    const uint64_t theirs = coordinator_verdict_leader_of_others(peers, now_us);
     const bool has_leader = core->env.consensus->ops->leader(core->env.consensus) != 0;
 
     core->had_leader |= has_leader;
@@ -256,8 +256,8 @@ static void compare_with_peers(struct coordinator_core *core)
     if (!link_watch_tick(&core->links, peers, &consensus_state(consensus)->participants))
         return;
     const uint64_t better =
-        peer_verdict_update(peers, replicated(core), clock_wall_us(core->env.clock),
-                            clock_monotonic_us(core->env.clock));
+        coordinator_verdict_update(peers, replicated(core), clock_wall_us(core->env.clock),
+                                   clock_monotonic_us(core->env.clock));
     if (better != 0 && core->links.leads)
         hand_over(core, better, now_us);
     check_cut_off(core, now_us);

@@ -120,7 +120,7 @@ static void run(struct daemon *daemon)
         d->next_probe_ms = now_ms + HEALTH_PROBE_MS;
     for (uint32_t i = 0; i < participants->count; i++) {
         const struct participant_info *participant = &participants->list[i];
-        const bool alive = health_is_alive(daemon->context->health, participant->node, now_ms);
+        const bool alive = health_has_lease(daemon->context->health, participant->node, now_ms);
 
         if (alive == d->expired_seen[i]) {
             d->expired_seen[i] = !alive;

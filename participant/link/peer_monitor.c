@@ -210,8 +210,8 @@ void peer_monitor_stop(struct peer_monitor *m)
 
 /* Entries follow the order of the list, which changes only with the membership. The response to a ping in
  * flight then counts for the entry's new node, once. */
-void peer_monitor_follow(struct peer_monitor *m, node_id self, const struct peer_verdict *peers,
-                         uint32_t count)
+void peer_monitor_follow(struct peer_monitor *m, node_id self,
+                         const struct participant_verdict *peers, uint32_t count)
 {
     pthread_mutex_lock(&m->lock);
     m->self = self;

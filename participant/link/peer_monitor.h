@@ -41,7 +41,7 @@ struct peer_monitor {
     uint32_t count;
     struct monitored_peer {
         struct peer_monitor *monitor;
-        struct peer_verdict verdict;
+        struct participant_verdict verdict;
         struct peer_state state;
         struct disk_times disk;
         struct ping_times pings;
@@ -62,7 +62,7 @@ int peer_monitor_start(struct peer_monitor *monitor, struct loop *loop, struct c
 void peer_monitor_stop(struct peer_monitor *monitor);
 /* Replaces the participants and their verdicts with those of a heartbeat response. */
 void peer_monitor_follow(struct peer_monitor *monitor, node_id self,
-                         const struct peer_verdict *peers, uint32_t count);
+                         const struct participant_verdict *peers, uint32_t count);
 /* The times of the local disk. Accepts NULL. */
 struct disk_times peer_monitor_disk(const struct peer_monitor *monitor);
 

@@ -24,7 +24,7 @@
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "common/net/watchdog.h"
-#include "common/s3/key_cache.h"
+#include "common/s3/credentials_cache.h"
 #include "participant/api/api.h"
 #include "participant/connector/thrift_server.h"
 #include "participant/process/core.h"
@@ -205,7 +205,7 @@ static void open_tasks(struct participant *p)
     struct task_source sources[JOB_KINDS] = {[BROKER_LOAD] = object_source(&p->objects)};
 
     p->objects = (struct object_options){.hosts = &p->options->job_hosts,
-                                         .keys = key_cache_open(&p->options->job_identity)};
+                                         .keys = credentials_cache_open(&p->options->job_identity)};
     kafka_source_open(&p->options->job_hosts, &p->memory, &p->kafka);
     sources[ROUTINE_LOAD] = p->kafka;
     p->exports = (struct export_resources){.reads = p->api.read,
@@ -522,7 +522,7 @@ static void close_workers(struct loop_work *work)
 
     task_service_close(p->tasks);
     kafka_source_close(&p->kafka);
-    key_cache_close(p->objects.keys);
+    credentials_cache_close(p->objects.keys);
     sql_service_join(p->sql);
     thread_pool_close(p->api.connectors.pool);
     participant_core_close_workers(&p->core); /* before the reads, which loads use */

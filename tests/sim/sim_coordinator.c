@@ -321,7 +321,7 @@ static void note_lost_pins(struct sim_coordinator *coordinator)
     for (node_id node = 1; node <= SIM_PARTICIPANTS && sim_coordinator_is_leader(coordinator);
          node++)
         if (participants_find(&coordinator->raft.state.participants, node) == NULL ||
-            !health_is_alive(&coordinator->core.health, node, now_ms))
+            !health_has_lease(&coordinator->core.health, node, now_ms))
             coordinator->participants[node - 1].pins_lost_us = coordinator->net->world.now_us;
 }
 

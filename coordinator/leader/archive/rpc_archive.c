@@ -60,7 +60,7 @@ static int preference(const struct operation *op, const struct tablet *tablet, n
     for (uint32_t i = 0; i < op->attempts; i++)
         if (op->tried[i] == node)
             return 0;
-    if (!health_is_alive(archive->health, node, now_ms))
+    if (!health_has_lease(archive->health, node, now_ms))
         return 0;
     if (health_rank(archive->health, node, now_ms) >= RANK_SLOW)
         return 1;

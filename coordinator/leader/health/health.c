@@ -152,7 +152,7 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     message->corrupt_count = 0;
     take_backlog(node, message);
     take_pins(node, message);
-    if (node->epoch != message->epoch || !health_is_alive(health, node->node, now_ms)) {
+    if (node->epoch != message->epoch || !health_has_lease(health, node->node, now_ms)) {
         node->unreachable = false;
         node->reached_ms = now_ms;
     }
@@ -227,7 +227,7 @@ uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint
     return now_ms - (n != NULL ? n->heartbeat_ms : health->since_ms);
 }
 
-bool health_is_alive(const struct health *health, node_id node, uint64_t now_ms)
+bool health_has_lease(const struct health *health, node_id node, uint64_t now_ms)
 {
     const struct health_node *n = health_find(health, node);
 
@@ -238,7 +238,7 @@ void health_renew(struct health *health, const struct msg_renew *message, uint64
 {
     struct health_node *n = (struct health_node *)health_find(health, message->node);
 
-    if (n != NULL && n->epoch == message->epoch && health_is_alive(health, n->node, now_ms) &&
+    if (n != NULL && n->epoch == message->epoch && health_has_lease(health, n->node, now_ms) &&
         now_ms - n->heartbeat_ms <= 2 * health->lease_ms &&
         n->evidence.disk.oldest_us < LATENCY_SILENT_US)
         n->renewed_ms = now_ms;
@@ -271,7 +271,7 @@ bool health_has_backlog(const struct health *health, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < health->count; i++)
         if (health->nodes[i].backlog_count > 0 &&
-            health_is_alive(health, health->nodes[i].node, now_ms))
+            health_has_lease(health, health->nodes[i].node, now_ms))
             return true;
     return false;
 }
@@ -282,7 +282,7 @@ const struct tablet_backlog *health_backlog(const struct health *health, node_id
     const struct health_node *n = health_find(health, node);
     struct tablet_backlog key = {.tablet = tablet};
 
-    if (n == NULL || n->backlog_count == 0 || !health_is_alive(health, node, now_ms))
+    if (n == NULL || n->backlog_count == 0 || !health_has_lease(health, node, now_ms))
         return NULL;
     return bsearch(&key, n->backlog, n->backlog_count, sizeof key, by_tablet);
 }
@@ -291,10 +291,10 @@ bool health_is_online(const struct health *health, node_id node, uint64_t now_ms
 {
     const struct health_node *n = health_find(health, node);
 
-    return health_is_alive(health, node, now_ms) && (n == NULL || !n->unreachable);
+    return health_has_lease(health, node, now_ms) && (n == NULL || !n->unreachable);
 }
 
-bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms)
+bool health_accepts_redirects(const struct health *health, node_id node, uint64_t now_ms)
 {
     const struct health_node *n = health_find(health, node);
 
@@ -307,7 +307,7 @@ bool health_load_is_lost(const struct health *health, const struct participants 
     const struct health_node *node = health_find(health, key->node);
 
     if (!participants_is_current(participants, key->node, key->epoch) ||
-        !health_is_alive(health, key->node, now_ms))
+        !health_has_lease(health, key->node, now_ms))
         return true;
     if (node == NULL || node->epoch != key->epoch || key->request > node->request_high)
         return false;

@@ -124,7 +124,7 @@ struct corrupt_version *health_take_corrupt(struct health *health, node_id node,
 const struct health_node *health_find(const struct health *health, node_id node);
 /* True while the lease is valid. Before the first heartbeat it runs from the start of
  * leadership. */
-bool health_is_alive(const struct health *health, node_id node, uint64_t now_ms);
+bool health_has_lease(const struct health *health, node_id node, uint64_t now_ms);
 /* True if any live node reports a compaction backlog. */
 bool health_has_backlog(const struct health *health, uint64_t now_ms);
 /* The backlog that a node reports for a tablet, or NULL. Reports expire with the node's lease. */
@@ -135,10 +135,10 @@ const struct tablet_backlog *health_backlog(const struct health *health, node_id
 void health_record_error(struct health *health, node_id node, int err);
 /* Records the outcome of a probe. Returns true if the node became unreachable or recovered. */
 bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms);
-/* Alive and not unreachable. This is the status shown to operators. */
+/* True if the node has a lease and probes reach it. This is the status shown to operators. */
 bool health_is_online(const struct health *health, node_id node, uint64_t now_ms);
-/* True if clients may be redirected to the node. */
-bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms);
+/* True if the node is online, and no connection to it has failed since its last heartbeat. */
+bool health_accepts_redirects(const struct health *health, node_id node, uint64_t now_ms);
 /* True between the node's registration and its next heartbeat, when it may still refuse requests,
  * and until a new leader has heard from it. Clients are sent to it only if there is no other. */
 bool health_is_starting(const struct health *health, node_id node);

@@ -46,7 +46,7 @@ void health_judge(struct health *health, const struct participants *participants
         struct health_speed *speed = &health->speeds[i];
         const struct health_node *n = health_find(health, speed->node);
         const bool reports = n != NULL && n->evidence.count > 0 && !n->stopping &&
-                             health_is_alive(health, n->node, now_ms);
+                             health_has_lease(health, n->node, now_ms);
 
         ping_times_tick(&speed->probes, elapsed_ms * 1000);
         before[i] = speed->verdict.cause;
@@ -127,7 +127,7 @@ enum node_rank health_rank(const struct health *health, node_id node, uint64_t n
     const struct health_node *n = health_find(health, node);
     uint32_t lagging = 0;
 
-    if (!health_is_reachable(health, node, now_ms))
+    if (!health_accepts_redirects(health, node, now_ms))
         return RANK_DEAD;
     if (is_silent(health, node, now_ms))
         return RANK_SILENT;

@@ -28,7 +28,7 @@ enum peer_clock {
     PEER_CLOCK_BEHIND   /* most coordinators, counting itself; so some clock is always OK */
 };
 
-/* See peer_verdict.h. */
+/* See coordinator_verdict.h. */
 struct peer_fault {
     enum { PEER_FINE = 0, PEER_SLOW, PEER_CUT, PEER_STALLED } kind;
     uint64_t coordinator, participant; /* if only one link is affected, its far end */

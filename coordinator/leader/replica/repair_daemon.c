@@ -367,7 +367,7 @@ static void send_clones(struct repair_daemon *d, const struct repair_step *steps
 
 bool repair_daemon_is_alive(const struct daemon *daemon, node_id node)
 {
-    return health_is_alive(daemon->context->health, node, daemon_now_ms(daemon));
+    return health_has_lease(daemon->context->health, node, daemon_now_ms(daemon));
 }
 
 const struct repair *repair_daemon_report(const struct daemon *daemon, const struct tablet *tablet,

@@ -284,8 +284,8 @@ uint32_t repair_plan(const struct state *state, const struct health *health,
         const struct health_speed *speed = health_speed(health, node);
         const enum slow_cause cause = health_slow_cause(health, node, now_ms);
 
-        p.alive[i] = health_is_alive(health, node, now_ms);
-        p.reachable[i] = health_is_reachable(health, node, now_ms) &&
+        p.alive[i] = health_has_lease(health, node, now_ms);
+        p.reachable[i] = health_accepts_redirects(health, node, now_ms) &&
                          (speed == NULL || speed->probes.silent_us < LATENCY_SILENT_US);
         p.slow[i] = health_is_slow(health, node);
         p.loadable[i] = p.reachable[i] && !health_is_full(health, node) &&

@@ -158,7 +158,7 @@ int replace_plan(const struct state *state, const struct health *health,
         is_known(&state->participants, message->node_uuid) ||
         (old->decommissioning && move_replica_count(state, old->node) == 0))
         return 0;
-    if (health_is_alive(health, old->node, now_ms))
+    if (health_has_lease(health, old->node, now_ms))
         return tg_fail(msg, TG_CONFLICT,
                        "participant %u has the address %s, and its lease has not expired; if it "
                        "is still running, give this node another advertise_host",

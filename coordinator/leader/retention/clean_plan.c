@@ -21,7 +21,7 @@ bool clean_readers_are_known(const struct clean_view *view, uint64_t read_epoch)
         const struct health_node *node = health_find(view->health, participants->list[i].node);
 
         if ((node == NULL || node->read_epoch < read_epoch) &&
-            health_is_alive(view->health, participants->list[i].node, view->now_ms))
+            health_has_lease(view->health, participants->list[i].node, view->now_ms))
             return false;
     }
     return true;
@@ -37,7 +37,7 @@ const struct read_pin *clean_next_pin(const struct clean_view *view, const struc
         while (iter->pin_index < node->pin_count) {
             const struct read_pin *pin = &node->pins[iter->pin_index++];
 
-            if (pin->table == table->id && health_is_alive(view->health, node->node, view->now_ms))
+            if (pin->table == table->id && health_has_lease(view->health, node->node, view->now_ms))
                 return pin;
         }
     }
@@ -179,7 +179,7 @@ static bool is_done(const struct plan *plan, const struct table_action *action)
                 replica_reports_find(&health->reports, tablet->id, node);
 
             if ((report == NULL || !replica_report_has_done(report, action)) &&
-                health_is_alive(health, node, plan->view->now_ms))
+                health_has_lease(health, node, plan->view->now_ms))
                 return false;
         }
     }

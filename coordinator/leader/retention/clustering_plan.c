@@ -60,7 +60,7 @@ static struct progress progress_of(const struct plan *plan, const struct partiti
             if (report != NULL)
                 progress.highest_mark = MAX(progress.highest_mark, report->clustered);
             if ((tablet_healthy(tablet) >> slot & 1) == 0 ||
-                !health_is_alive(health, node, plan->view->now_ms))
+                !health_has_lease(health, node, plan->view->now_ms))
                 continue;
             if (report == NULL || report->clustered < partition->clustering.mark) {
                 progress.limit = 0;

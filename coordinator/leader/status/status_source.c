@@ -11,7 +11,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/leader/health/bucket_plan.h"
-#include "coordinator/leader/health/peer_verdict.h"
+#include "coordinator/leader/health/coordinator_verdict.h"
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/leader/replica/repair_daemon.h"
 #include "coordinator/leader/txn/backpressure.h"
@@ -133,7 +133,7 @@ static bool is_heard(const struct health *health, node_id id, uint64_t now_ms)
                 health_heartbeat_age_ms(health, n->node, now_ms) < health->lease_ms / 2)
                 return true;
         }
-    return health_is_alive(health, id, now_ms);
+    return health_has_lease(health, id, now_ms);
 }
 
 /* Returns whether the condition of any participant differs from that in the earlier facts. */
@@ -415,8 +415,8 @@ const struct status_facts *status_source_facts(struct status_source *source)
     if (facts->leader == context->self && !consensus_is_leader(consensus))
         facts->leader = 0; /* elected, but unable to commit */
     if (facts->leader == 0)
-        facts->leader =
-            peer_verdict_leader_of_others(context->peers, clock_monotonic_us(context->clock));
+        facts->leader = coordinator_verdict_leader_of_others(context->peers,
+                                                             clock_monotonic_us(context->clock));
     facts->log_is_old = consensus->log_check == LOG_OLD;
     collect_coordinators(source, &state->coordinators);
     if (facts->leader != context->self) {

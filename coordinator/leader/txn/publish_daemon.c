@@ -333,7 +333,7 @@ struct reachability publish_reachability(const struct state *state, const struct
     struct reachability result = {.known = true};
 
     for (uint32_t i = 0; i < state->participants.count; i++)
-        if (!health_is_reachable(health, state->participants.list[i].node, now_ms))
+        if (!health_accepts_redirects(health, state->participants.list[i].node, now_ms))
             result.unreachable[result.unreachable_count++] = state->participants.list[i].node;
     return result;
 }
@@ -524,7 +524,8 @@ static void limit_backlog(struct publish_daemon *d)
             uint8_t usable = p->bound[i];
 
             for (unsigned slot = 0; behind != 0 && slot < tablet->replica_count; slot++)
-                if (!health_is_reachable(d->base.context->health, tablet->replicas[slot].node, now))
+                if (!health_accepts_redirects(d->base.context->health, tablet->replicas[slot].node,
+                                              now))
                     usable &= (uint8_t) ~(1u << slot);
             if (behind == 0 || !tablet_published(tablet, usable, false))
                 continue;
@@ -670,7 +671,7 @@ static unsigned live_targets(const struct health *health, const struct tablet *t
     unsigned slots = tablet_publish_targets(tablet, UINT64_MAX);
 
     for (unsigned i = 0; i < tablet->replica_count; i++)
-        if (!health_is_alive(health, tablet->replicas[i].node, now))
+        if (!health_has_lease(health, tablet->replicas[i].node, now))
             slots &= ~(1u << i);
     return slots;
 }

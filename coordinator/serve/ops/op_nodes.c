@@ -148,7 +148,7 @@ int op_nodes(const struct op_call *call, struct json_writer *out, struct tg_errm
 
 static bool is_alive(const struct op_call *call, node_id node)
 {
-    return health_is_alive(call->context.health, node, op_now_ms(call));
+    return health_has_lease(call->context.health, node, op_now_ms(call));
 }
 
 /* The remaining live participants must be able to hold every table's replicas. */

@@ -259,7 +259,7 @@ static bool reports_are_stale(const struct op_call *call)
         const struct health_node *node = health_find(health, participants->list[i].node);
 
         if ((node == NULL || node->previous_heartbeat_ms <= call->started_ms) &&
-            health_is_alive(health, participants->list[i].node, op_now_ms(call)))
+            health_has_lease(health, participants->list[i].node, op_now_ms(call)))
             return true;
     }
     return false;

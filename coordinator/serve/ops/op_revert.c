@@ -78,7 +78,7 @@ static const struct participant_info *choose_participant(const struct op_call *c
         const struct participant_info *participant =
             &all->list[(call->revert.target + i) % all->count];
 
-        if (!health_is_reachable(call->context.health, participant->node, now_ms))
+        if (!health_accepts_redirects(call->context.health, participant->node, now_ms))
             continue;
         if (health_rank(call->context.health, participant->node, now_ms) < RANK_SLOW)
             return participant;

@@ -41,7 +41,7 @@ void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends
         backend->public_https = participant->public_https;
         memcpy(backend->thrift, participant->thrift, ADDRESS_BYTES);
         backend->alive =
-            !is_leader || health_is_reachable(dispatch->health, participant->node, now_ms);
+            !is_leader || health_accepts_redirects(dispatch->health, participant->node, now_ms);
         backend->rank =
             (uint8_t)(is_leader ? health_rank(dispatch->health, participant->node, now_ms)
                                 : RANK_SERVING);

@@ -74,7 +74,7 @@ void handle_register(struct dispatch_request *request)
     if (!dispatch_check_log(request))
         return;
     /* An operator's mistake must not evict a running node. */
-    if (replaced != NULL && health_is_alive(dispatch->health, replaced->node, now_ms)) {
+    if (replaced != NULL && health_has_lease(dispatch->health, replaced->node, now_ms)) {
         tg_fail(&msg, TG_BUSY,
                 "participant %u is still alive; stop it and wait for its lease to expire",
                 replaced->node);

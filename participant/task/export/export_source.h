@@ -11,7 +11,7 @@ struct export_resources {
     struct read_service *reads;
     struct table_reader_context reader;
     const struct host_policy *hosts;
-    struct key_source *keys;
+    struct credentials_source *keys;
     const char *folders; /* see struct object_store_options */
 };
 

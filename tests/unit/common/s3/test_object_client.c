@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/s3/key_cache.h"
+#include "common/s3/credentials_cache.h"
 #include "common/s3/object_client.h"
 #include "tests/lib/fake_clock.h"
 
@@ -253,7 +253,7 @@ static struct object_client *start_with_keys(const char *const *responses)
     fake_clock_init(&key_clock);
     key_options =
         (struct object_options){.settings = {.endpoint = server.url, .credentials = "node"},
-                                .keys = key_cache_open(NULL),
+                                .keys = credentials_cache_open(NULL),
                                 .hosts = &hosts,
                                 .clock = &key_clock.clock};
     assert_int_equal(object_client_open(&key_options, &client, NULL), 0);
@@ -263,7 +263,7 @@ static struct object_client *start_with_keys(const char *const *responses)
 static void finish_with_keys(struct object_client *client)
 {
     finish(client, 0);
-    key_cache_close(key_options.keys);
+    credentials_cache_close(key_options.keys);
     assert_null(*server.responses);
 }
 

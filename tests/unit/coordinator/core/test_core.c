@@ -172,7 +172,7 @@ static void test_new_leader_renews_leases_and_waits_for_a_majority(void **state)
 
     (void)state;
     elect();
-    assert_true(health_is_alive(&f.core.health, 1, clock_monotonic_ms(&f.scene.clock.clock)));
+    assert_true(health_has_lease(&f.core.health, 1, clock_monotonic_ms(&f.scene.clock.clock)));
     answer_probe(seen);
     assert_false(is_publishing());
     assert_int_equal(read_table(), TG_BUSY);

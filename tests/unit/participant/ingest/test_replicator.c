@@ -201,7 +201,7 @@ static void test_load_waits_while_others_fill_the_connection(void **state)
     setup(&f, false);
     f.world.silent[3] = true;
     f.stop_after = 1;
-    peer_monitor_follow(&f.monitor, 1, &(struct peer_verdict){.node = 3}, 1);
+    peer_monitor_follow(&f.monitor, 1, &(struct participant_verdict){.node = 3}, 1);
     peer_monitor_queue(&f.monitor, 3, RPC_QUEUED_BYTES_MAX / 2);
     assert_int_equal(put(&f, 0, REPLICATOR_MESSAGE_BYTES, &msg), 0);
     assert_int_equal(put(&f, 0, REPLICATOR_MESSAGE_BYTES, &msg), TG_CANCELED);
@@ -382,7 +382,7 @@ static void test_stop_cancels_wait(void **state)
 
 static void judge_third_slow(struct fixture *f)
 {
-    static const struct peer_verdict peers[] = {
+    static const struct participant_verdict peers[] = {
         {.node = 1}, {.node = 2}, {.node = 3, .cause = SLOW_DISK}};
 
     peer_monitor_follow(&f->monitor, 1, peers, 3);

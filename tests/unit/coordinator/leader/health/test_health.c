@@ -20,14 +20,14 @@ static void test_lease_starts_with_leadership(void **state)
 
     (void)state;
     health_init(&health, 5000, 100);
-    assert_true(health_is_alive(&health, 1, 5100));
-    assert_false(health_is_alive(&health, 1, 5101));
+    assert_true(health_has_lease(&health, 1, 5100));
+    assert_false(health_has_lease(&health, 1, 5101));
     struct msg_heartbeat message = {.node = 1, .epoch = 3};
     assert_int_equal(health_record_heartbeat(&health, &message, 6000), 0);
-    assert_true(health_is_alive(&health, 1, 11000));
-    assert_false(health_is_alive(&health, 1, 11001));
+    assert_true(health_has_lease(&health, 1, 11000));
+    assert_false(health_has_lease(&health, 1, 11001));
     health_reset(&health, 20000);
-    assert_true(health_is_alive(&health, 1, 25000));
+    assert_true(health_has_lease(&health, 1, 25000));
     health_close(&health);
 }
 
@@ -140,15 +140,15 @@ static void test_suspect_until_next_heartbeat(void **state)
     (void)state;
     health_init(&health, 5000, 1000);
     health_record_error(&health, 1, TG_CLOSED); /* no effect before the first heartbeat */
-    assert_true(health_is_reachable(&health, 1, 2000));
+    assert_true(health_accepts_redirects(&health, 1, 2000));
     assert_int_equal(health_record_heartbeat(&health, &message, 2000), 0);
     health_record_error(&health, 1, TG_CLOSED);
-    assert_true(health_is_alive(&health, 1, 2100));
-    assert_false(health_is_reachable(&health, 1, 2100));
+    assert_true(health_has_lease(&health, 1, 2100));
+    assert_false(health_accepts_redirects(&health, 1, 2100));
     assert_int_equal(health_heartbeat_age_ms(&health, 1, 2100), 100);
     assert_int_equal(health_record_heartbeat(&health, &message, 2200), 0);
-    assert_true(health_is_reachable(&health, 1, 2200));
-    assert_false(health_is_reachable(&health, 1, 9000));
+    assert_true(health_accepts_redirects(&health, 1, 2200));
+    assert_false(health_accepts_redirects(&health, 1, 9000));
     health_close(&health);
 }
 
@@ -164,9 +164,9 @@ static void test_failed_probes_outweigh_heartbeats(void **state)
     health_record_heartbeat(&health, &heartbeat, 4600);
     assert_true(health_probed(&health, 1, false, 4700));
     health_record_heartbeat(&health, &heartbeat, 4800);
-    assert_true(health_is_alive(&health, 1, 4800));
+    assert_true(health_has_lease(&health, 1, 4800));
     assert_false(health_is_online(&health, 1, 4800));
-    assert_false(health_is_reachable(&health, 1, 4800));
+    assert_false(health_accepts_redirects(&health, 1, 4800));
     assert_true(health_probed(&health, 1, true, 4900));
     assert_true(health_is_online(&health, 1, 4900));
 
@@ -193,7 +193,7 @@ static void test_renewals_extend_a_lease_for_a_while(void **state)
         assert_int_equal(health_record_heartbeat(&health, &message, 0), 0);
         for (uint64_t ms = cases[i].from_ms; ms < 20000; ms += 500) {
             health_renew(&health, &(struct msg_renew){1, cases[i].epoch}, ms);
-            assert_int_equal(health_is_alive(&health, 1, ms), ms <= cases[i].alive_until_ms);
+            assert_int_equal(health_has_lease(&health, 1, ms), ms <= cases[i].alive_until_ms);
         }
         health_close(&health);
     }

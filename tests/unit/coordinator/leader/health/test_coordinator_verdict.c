@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Three coordinators measure modelled links and judge each other. Node 1 leads, and nodes 4 to 6 are
  * participants. */
-#include "coordinator/leader/health/peer_verdict.h"
+#include "coordinator/leader/health/coordinator_verdict.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -97,7 +97,7 @@ static uint64_t step(struct node *node)
     }
     node->peers.own.vitals.sync_us = 1000 + (is_sick(w.self) ? w.fault.sync_ms * 1000 : 0);
     return phase_ms % 50 == 0 && link_watch_tick(&node->watch, &node->peers, &participants)
-               ? peer_verdict_update(&node->peers, &members, us, us)
+               ? coordinator_verdict_update(&node->peers, &members, us, us)
                : 0;
 }
 

@@ -3,7 +3,7 @@
  * finds a set near its expiry refreshes it, outside the lock. Others meanwhile use the old keys, and wait
  * only if those have expired. A failure leaves the old keys, and is remembered so that it is not repeated
  * at once. Nothing is stored on disk. */
-#include "common/s3/key_cache.h"
+#include "common/s3/credentials_cache.h"
 
 #include <openssl/sha.h>
 #include <poll.h>
@@ -14,7 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/s3/key_providers.h"
+#include "common/s3/credentials_providers.h"
 
 enum {
     ENTRIES_MAX = 8192, /* more than there are threads, so one can always be replaced */
@@ -28,7 +28,7 @@ enum {
 
 struct entry {
     uint8_t id[SHA256_DIGEST_LENGTH];
-    struct issued_keys issued;
+    struct issued_credentials issued;
     uint64_t refresh_ms; /* Unix */
     uint64_t asked_ms;   /* monotonic; when the last request ended, or 0 */
     bool is_refreshing;
@@ -36,8 +36,8 @@ struct entry {
     struct tg_errmsg error;
 };
 
-struct key_cache {
-    struct key_source source; /* must be first */
+struct credentials_cache {
+    struct credentials_source source; /* must be first */
     const struct identity_scope *scope;
     pthread_mutex_t lock;
     struct entry **entries;
@@ -58,7 +58,7 @@ static void identify(const struct object_settings *s, uint8_t id[SHA256_DIGEST_L
 }
 
 /* Valid while the lock is held or the entry is being refreshed. */
-static struct entry *find(struct key_cache *c, const uint8_t *id, uint64_t now_ms)
+static struct entry *find(struct credentials_cache *c, const uint8_t *id, uint64_t now_ms)
 {
     struct entry *e = NULL;
 
@@ -78,34 +78,35 @@ static struct entry *find(struct key_cache *c, const uint8_t *id, uint64_t now_m
     return e;
 }
 
-static int get_cached(struct key_cache *c, const struct object_options *options, bool was_rejected,
-                      struct buf *keys, struct tg_errmsg *msg);
+static int get_cached(struct credentials_cache *c, const struct object_options *options,
+                      bool was_rejected, struct buf *keys, struct tg_errmsg *msg);
 
-static int fetch(struct key_cache *c, const struct object_options *options, bool was_denied,
-                 struct issued_keys *issued, struct tg_errmsg *msg)
+static int fetch(struct credentials_cache *c, const struct object_options *options, bool was_denied,
+                 struct issued_credentials *issued, struct tg_errmsg *msg)
 {
     struct object_options with_keys = *options, node = *options;
     struct buf keys = BUF_INIT;
     int err = 0;
 
     if (options->settings.role_arn == NULL)
-        return key_provider_fetch(options, issued, msg);
+        return credentials_provider_fetch(options, issued, msg);
     node.settings = (struct object_settings){0};
     if (options->settings.credentials != NULL &&
         (err = get_cached(c, &node, was_denied, &keys, msg)) == 0)
         object_settings_set_keys(&with_keys.settings, &keys);
     if (err == 0)
-        err = key_provider_assume_role(&with_keys, issued, msg);
+        err = credentials_provider_assume_role(&with_keys, issued, msg);
     buf_close(&keys);
     return err;
 }
 
 /* Releases the lock meanwhile. */
-static void refresh(struct key_cache *c, struct entry *e, const struct object_options *options)
+static void refresh(struct credentials_cache *c, struct entry *e,
+                    const struct object_options *options)
 {
     struct clock *clock = object_options_clock(options);
     const bool was_denied = e->err == TG_DENIED;
-    struct issued_keys issued = {0};
+    struct issued_credentials issued = {0};
     struct tg_errmsg error = {0};
 
     e->is_refreshing = true;
@@ -136,8 +137,8 @@ static void refresh(struct key_cache *c, struct entry *e, const struct object_op
     e->refresh_ms = issued.expires_ms - MIN(left / 2, MARGIN_MS);
 }
 
-static int get_cached(struct key_cache *c, const struct object_options *options, bool was_rejected,
-                      struct buf *keys, struct tg_errmsg *msg)
+static int get_cached(struct credentials_cache *c, const struct object_options *options,
+                      bool was_rejected, struct buf *keys, struct tg_errmsg *msg)
 {
     struct clock *clock = object_options_clock(options);
     uint8_t id[SHA256_DIGEST_LENGTH];
@@ -176,10 +177,11 @@ static int get_cached(struct key_cache *c, const struct object_options *options,
     return err == 0 && keys->err != 0 ? tg_fail(msg, TG_NOMEM, "out of memory") : err;
 }
 
-static int get(struct key_source *source, const struct object_options *options, const char *service,
-               const char *url, bool was_rejected, struct buf *keys, struct tg_errmsg *msg)
+static int get(struct credentials_source *source, const struct object_options *options,
+               const char *service, const char *url, bool was_rejected, struct buf *keys,
+               struct tg_errmsg *msg)
 {
-    struct key_cache *c = (struct key_cache *)source;
+    struct credentials_cache *c = (struct credentials_cache *)source;
     const struct object_settings *s = &options->settings;
 
     /* Otherwise the node's identity would be used without the check below. */
@@ -190,19 +192,20 @@ static int get(struct key_source *source, const struct object_options *options, 
     return err != 0 ? err : get_cached(c, options, was_rejected, keys, msg);
 }
 
-struct key_source *key_cache_open(const struct identity_scope *scope)
+struct credentials_source *credentials_cache_open(const struct identity_scope *scope)
 {
-    struct key_cache *c = tg_must_calloc(1, sizeof *c);
+    struct credentials_cache *c = tg_must_calloc(1, sizeof *c);
 
-    c->source = (struct key_source){.get = get, .ca_file = object_variable("AWS_CA_BUNDLE", NULL)};
+    c->source =
+        (struct credentials_source){.get = get, .ca_file = object_variable("AWS_CA_BUNDLE", NULL)};
     c->scope = scope;
     pthread_mutex_init(&c->lock, NULL);
     return &c->source;
 }
 
-void key_cache_close(struct key_source *source)
+void credentials_cache_close(struct credentials_source *source)
 {
-    struct key_cache *c = (struct key_cache *)source;
+    struct credentials_cache *c = (struct credentials_cache *)source;
 
     if (c == NULL)
         return;

@@ -2,7 +2,7 @@
 /* Two coordinators are compared by their sync times and by their links to third nodes. To rule out
  * noise, a link is slower only if its shortest round trip is far above the second longest of the
  * other coordinator. Findings add to a score, so a single round makes no verdict. */
-#include "coordinator/leader/health/peer_verdict.h"
+#include "coordinator/leader/health/coordinator_verdict.h"
 
 #include <sys/param.h>
 
@@ -159,8 +159,8 @@ static void judge(const struct peer_table *peers, struct peer_status *peer, uint
         peer->fault = found;
 }
 
-uint64_t peer_verdict_update(struct peer_table *peers, const struct coordinators *members,
-                             uint64_t wall_us, uint64_t now_us)
+uint64_t coordinator_verdict_update(struct peer_table *peers, const struct coordinators *members,
+                                    uint64_t wall_us, uint64_t now_us)
 {
     const struct peer_status *best = NULL;
 
@@ -183,7 +183,7 @@ uint64_t peer_verdict_update(struct peer_table *peers, const struct coordinators
     return best != NULL ? best->id : 0;
 }
 
-uint64_t peer_verdict_leader_of_others(const struct peer_table *peers, uint64_t now_us)
+uint64_t coordinator_verdict_leader_of_others(const struct peer_table *peers, uint64_t now_us)
 {
     for (const struct peer_status *peer = peers->list; peer < peers->list + peers->count; peer++)
         if (is_current(peers, peer, now_us) && peer->leader != peers->self &&

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The requests are those of the AWS STS API reference, of "Container credential provider" in the
  * reference guide, and of IMDSv2 in the Amazon EC2 User Guide. */
-#include "common/s3/key_providers.h"
+#include "common/s3/credentials_providers.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -72,7 +72,7 @@ static bool parse_time(struct slice text, uint64_t *ms)
     return seconds > 0;
 }
 
-static int accept_keys(const struct slice fields[FIELDS], struct issued_keys *issued,
+static int accept_keys(const struct slice fields[FIELDS], struct issued_credentials *issued,
                        struct tg_errmsg *msg)
 {
     for (int i = 0; i < EXPIRATION; i++) {
@@ -86,7 +86,8 @@ static int accept_keys(const struct slice fields[FIELDS], struct issued_keys *is
     return issued->keys.err != 0 ? tg_fail(msg, TG_NOMEM, "out of memory") : 0;
 }
 
-static int accept_json(const struct transfer *t, struct issued_keys *issued, struct tg_errmsg *msg)
+static int accept_json(const struct transfer *t, struct issued_credentials *issued,
+                       struct tg_errmsg *msg)
 {
     static const char *const names[] = {"AccessKeyId", "SecretAccessKey", "Token", "Expiration"};
     struct slice fields[FIELDS];
@@ -106,7 +107,7 @@ static int accept_json(const struct transfer *t, struct issued_keys *issued, str
 
 /* `name` and `value` are one more parameter, unless the value is NULL. */
 static int ask_sts(struct transfer *t, const char *action, const char *role, const char *name,
-                   const char *value, struct issued_keys *issued, struct tg_errmsg *msg)
+                   const char *value, struct issued_credentials *issued, struct tg_errmsg *msg)
 {
     static const char *const names[] = {"AccessKeyId", "SecretAccessKey", "SessionToken",
                                         "Expiration"};
@@ -146,8 +147,8 @@ static int ask_sts(struct transfer *t, const char *action, const char *role, con
     return err;
 }
 
-static int from_web_identity(struct transfer *t, const char *file, struct issued_keys *issued,
-                             struct tg_errmsg *msg)
+static int from_web_identity(struct transfer *t, const char *file,
+                             struct issued_credentials *issued, struct tg_errmsg *msg)
 {
     const char *role = object_variable("AWS_ROLE_ARN", NULL);
     struct buf token = BUF_INIT;
@@ -162,7 +163,7 @@ static int from_web_identity(struct transfer *t, const char *file, struct issued
 }
 
 static int from_container(struct transfer *t, const char *host, const char *path,
-                          struct issued_keys *issued, struct tg_errmsg *msg)
+                          struct issued_credentials *issued, struct tg_errmsg *msg)
 {
     const char *file = object_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", NULL);
     struct buf token = BUF_INIT;
@@ -181,7 +182,8 @@ static int from_container(struct transfer *t, const char *host, const char *path
 }
 
 /* Gets a session token, then the name of the instance's role, then its keys. */
-static int from_instance(struct transfer *t, struct issued_keys *issued, struct tg_errmsg *msg)
+static int from_instance(struct transfer *t, struct issued_credentials *issued,
+                         struct tg_errmsg *msg)
 {
     const char *host =
         object_variable("AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://169.254.169.254");
@@ -233,8 +235,8 @@ static int end(struct transfer *t, int err, const char *verb, const char *object
                : tg_wrap(msg, is_temporary ? err : TG_DENIED, "could not %s %.200s", verb, object);
 }
 
-int key_provider_fetch(const struct object_options *options, struct issued_keys *issued,
-                       struct tg_errmsg *msg)
+int credentials_provider_fetch(const struct object_options *options,
+                               struct issued_credentials *issued, struct tg_errmsg *msg)
 {
     const struct slice fixed[FIELDS] = {slice_str(object_variable("AWS_ACCESS_KEY_ID", "")),
                                         slice_str(object_variable("AWS_SECRET_ACCESS_KEY", "")),
@@ -260,8 +262,8 @@ int key_provider_fetch(const struct object_options *options, struct issued_keys 
     return end(&t, err, "get credentials from", source, msg);
 }
 
-int key_provider_assume_role(const struct object_options *options, struct issued_keys *issued,
-                             struct tg_errmsg *msg)
+int credentials_provider_assume_role(const struct object_options *options,
+                                     struct issued_credentials *issued, struct tg_errmsg *msg)
 {
     const struct object_settings *s = &options->settings;
     struct transfer t = begin(options);
