@@ -5,7 +5,7 @@
 ## make demo          start a local cluster and run a guided tour
 ## make playground    leave a cluster with the demo data running
 ## make install       install the programs: PREFIX=/usr/local DESTDIR=
-## make deb | dist    build a Debian package, or an archive that needs only glibc
+## make deb | dist    build a Debian package, or an archive that needs only glibc, and its debug symbols
 ## make image         build a container image: IMAGE=tidegate:latest
 ##
 ## make test          the fast tests; `make check` runs only the C unit tests
@@ -65,7 +65,7 @@ install: all
 
 deb: all
 	scripts/setup package
-	rm -f build/tidegate_*.deb
+	rm -f build/tidegate_*.deb build/tidegate-dbgsym_*.ddeb
 	umask 022 && cd build && cpack
 
 dist: all

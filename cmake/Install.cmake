@@ -15,7 +15,8 @@ set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "transactional landing store")
 set(CPACK_DEBIAN_PACKAGE_DESCRIPTION
     "Tidegate receives rows over the Apache Doris Stream Load protocol, commits
 them atomically, and serves replicated, versioned tables.")
-set(CPACK_STRIP_FILES ON)
+# Strips the programs, and puts their symbols into tidegate-dbgsym_*.ddeb.
+set(CPACK_DEBIAN_DEBUGINFO_PACKAGE ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)

@@ -8,11 +8,14 @@ The archive is laid out like /usr/local. Its libraries, except Arrow's, and its 
 system's, whose dpkg database gives their versions and licenses. The same programs and packages give the same
 bytes; all times are SOURCE_DATE_EPOCH, by default that of the last commit. CPack is not used because
 it fixes neither the order nor the owner of files.
+
+The programs are stripped. Their debug symbols go into a second archive, NAME-debug.tar.xz.
 """
 
 import gzip
 import hashlib
 import json
+import lzma
 import os
 import platform
 import re
@@ -224,9 +227,24 @@ def write_archive(root, path, epoch):
         member.uid, member.gid, member.uname, member.gname = 0, 0, "root", "root"
         return member
 
-    with gzip.GzipFile(path, "wb", compresslevel=6, mtime=0) as compressed:
+    if path.suffix == ".xz":
+        compressed = lzma.LZMAFile(path, "wb", preset=2)
+    else:
+        compressed = gzip.GzipFile(path, "wb", compresslevel=6, mtime=0)
+    with compressed:
         with tarfile.open(fileobj=compressed, mode="w") as archive:
             archive.add(root, root.name, filter=normalize)  # in sorted order
+
+
+def split_symbols(programs, root):
+    """Writes the debug symbols of each program to root/PROGRAM.debug, with a link in
+    root/.build-id, where debuggers look for them."""
+    for program in programs:
+        build_id = re.search(r"Build ID: (\w+)", output("readelf", "--notes", program))[1]
+        link = root / ".build-id" / build_id[:2] / f"{build_id[2:]}.debug"
+        link.parent.mkdir(parents=True, exist_ok=True)
+        link.symlink_to(f"../../{program.name}.debug")
+        output("objcopy", "--only-keep-debug", program, root / f"{program.name}.debug")
 
 
 def source_date():
@@ -265,6 +283,9 @@ def main(build):
         dist.mkdir()
         (dist / f"{name}.cdx.json").write_text(bill)
         write_archive(root, dist / f"{name}.tar.gz", epoch)
+        symbols = Path(stage, f"{name}-debug")
+        split_symbols([build / "bin" / program.name for program in root.glob("bin/*")], symbols)
+        write_archive(symbols, dist / f"{symbols.name}.tar.xz", epoch)
         write_checksums(dist)
         print(f"{dist}/{name}.tar.gz needs glibc {bundle.least_glibc()} or newer")
 

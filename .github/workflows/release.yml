@@ -44,7 +44,7 @@ jobs:
         run: grep -F "project(tidegate VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt
       - run: make test
       - run: make test SUITE="package dist"
-      - run: mkdir release && cp build/*.deb build/dist/tidegate-* release
+      - run: mkdir release && cp build/*.deb build/*.ddeb build/dist/tidegate-* release
       - name: Add the sources of the bundled libraries, as the LGPL requires for some
         run: |
           packaging/library-sources build/dist/*.tar.gz \

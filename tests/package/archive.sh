@@ -11,6 +11,7 @@ check_contents() {
     (cd "$(dirname "$archive")" && sha256sum --check SHA256SUMS)
     [ "$(tar --full-time -tvf "$archive" | awk '{ print $2, $4, $5 }' | sort -u | wc -l)" = 1 ]
     tar -tf "$archive" | tr / '\1' | LC_ALL=C sort --check
+    [ -s "${archive%.tar.gz}-debug.tar.xz" ]
     cd "$home"
     sha256sum --quiet --check SHA256SUMS
     [ "$(find . ! -type d | wc -l)" = $(($(wc -l <SHA256SUMS) + 1)) ]
