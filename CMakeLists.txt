@@ -44,6 +44,7 @@ tidegate_module(common/http      USES common/net FOREIGN dep_uv dep_llhttp)
 tidegate_module(common/rpc       USES common/net common/codec FOREIGN dep_uv)
 tidegate_module(common/leader    USES common/proto common/rpc)
 tidegate_module(common/login     USES common/access common/leader common/http)
+tidegate_module(common/thread_start USES common/base) # see tidegate_report_crashes()
 set(COMMON common/login common/leader common/proto common/http common/rpc)
 
 # ---- sql: parsing and evaluation ----------------------------------------------------------------
@@ -132,7 +133,7 @@ tidegate_module(participant/api         USES participant/connector participant/s
                                         participant/task)
 tidegate_module(participant/process     USES participant/api participant/storage/compact
                                         participant/task/kafka participant/task/object
-                                        participant/task/export FOREIGN dep_uv)
+                                        participant/task/export FOREIGN dep_uv dep_lmdb dep_rdkafka)
 tidegate_program(tidegate-participant participant/process)
 
 # ---- client -------------------------------------------------------------------------------------

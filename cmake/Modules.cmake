@@ -53,11 +53,29 @@ function(tidegate_embed module)
   target_include_directories(${target} PRIVATE "${CMAKE_BINARY_DIR}/generated")
 endfunction()
 
+# The version and the commit, as an object that only the programs link.
+set(version_source "${CMAKE_BINARY_DIR}/generated/version.c")
+add_custom_target(find_commit BYPRODUCTS "${version_source}" COMMENT "Finding the commit" VERBATIM
+                  COMMAND "${CMAKE_COMMAND}" "-DSOURCE=${CMAKE_SOURCE_DIR}"
+                          "-DVERSION=${PROJECT_VERSION}" "-DOUTPUT=${version_source}"
+                          -P "${CMAKE_SOURCE_DIR}/cmake/Version.cmake")
+add_library(tg_version OBJECT "${version_source}")
+set_target_properties(tg_version PROPERTIES COMPILE_OPTIONS "") # no sanitizers; see Parquet.cmake
+
+# Links TARGET with what crash reports need: a build ID, and common/thread_start.
+function(tidegate_report_crashes target)
+  target_link_options(${target} PRIVATE -Wl,--build-id)
+  if(NOT SANITIZE AND NOT FUZZ AND NOT CMAKE_C_FLAGS MATCHES "-fsanitize=")
+    target_sources(${target} PRIVATE $<TARGET_OBJECTS:tg_common_thread_start>)
+  endif()
+endfunction()
+
 # tidegate_program(NAME MODULE): build/bin/NAME from MODULE/main.c.
 function(tidegate_program name module)
   tidegate_module_target("${module}" target)
   add_executable(${name} "${module}/main.c")
-  target_link_libraries(${name} PRIVATE ${target})
+  target_link_libraries(${name} PRIVATE ${target} tg_version)
+  tidegate_report_crashes(${name})
   add_dependencies(programs ${name})
   install(TARGETS ${name} RUNTIME)
 endfunction()

@@ -40,7 +40,7 @@ foreach(library IN LISTS parquet_private)
   file(CREATE_LINK "${library}" "${CMAKE_BINARY_DIR}/lib/tidegate/${name}" SYMBOLIC)
 endforeach()
 
-separate_arguments(converter_flags UNIX_COMMAND "-std=c++20 -O1 -fPIE -Wall -Wextra ${hardening}")
+separate_arguments(converter_flags UNIX_COMMAND "-std=c++20 -O1 -g1 -fPIE -Wall -Wextra ${hardening}")
 list(FILTER converter_flags EXCLUDE REGEX FORTIFY)
 if(NOT CMAKE_CXX_FLAGS MATCHES FORTIFY)
   list(APPEND converter_flags -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
@@ -49,18 +49,29 @@ separate_arguments(cxxflags UNIX_COMMAND "${CMAKE_CXX_FLAGS}")
 separate_arguments(ldflags UNIX_COMMAND "${CMAKE_EXE_LINKER_FLAGS}")
 set(object "${CMAKE_BINARY_DIR}/tidegate-parquet.o")
 add_custom_command(
-  OUTPUT "${converter}" BYPRODUCTS "${object}"
+  OUTPUT "${object}"
   COMMAND ${CMAKE_C_COMPILER_LAUNCHER} "${CMAKE_CXX_COMPILER}" ${converter_flags} ${cxxflags}
           -I. ${parquet_CFLAGS} -c formats/parquet/main.cc -o "${object}"
-  COMMAND "${CMAKE_CXX_COMPILER}" -pie -Wl,-z,relro,-z,now,-z,noexecstack ${cxxflags} ${ldflags}
-          "${object}" ${parquet_LDFLAGS} -o "${converter}"
-  DEPENDS formats/parquet/main.cc formats/parquet/protocol.h ${parquet_private}
+  DEPENDS formats/parquet/main.cc formats/parquet/protocol.h common/base/crash.h
+          common/base/version.h ${parquet_private}
   WORKING_DIRECTORY "${CMAKE_SOURCE_DIR}" COMMENT "Building tidegate-parquet" VERBATIM)
+
+# The crash handler and what it calls, compiled again without sanitizers or coverage.
+add_library(converter_base STATIC common/base/crash.c common/base/log_line.c
+                                  common/base/time_text.c common/base/utf8.c)
+set_target_properties(converter_base PROPERTIES COMPILE_OPTIONS -ffunction-sections)
+target_link_libraries(converter_base PRIVATE tidegate_flags tg_version)
+add_custom_command(
+  OUTPUT "${converter}"
+  COMMAND "${CMAKE_CXX_COMPILER}" -pie -Wl,-z,relro,-z,now,-z,noexecstack,--build-id,--gc-sections
+          ${cxxflags} ${ldflags} "${object}" $<TARGET_FILE:converter_base> ${parquet_LDFLAGS}
+          -o "${converter}"
+  DEPENDS "${object}" converter_base COMMENT "Linking tidegate-parquet" VERBATIM)
 add_custom_target(converter ALL DEPENDS "${converter}")
 add_dependencies(programs converter)
 
 install(PROGRAMS "${converter}" TYPE BIN)
-# `cmake --install --strip` and CPack strip only targets.
+# `cmake --install --strip` strips only targets.
 install(CODE "if(CMAKE_INSTALL_DO_STRIP)
   execute_process(COMMAND_ERROR_IS_FATAL ANY COMMAND \"${CMAKE_STRIP}\"
                   \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/bin/tidegate-parquet\")

@@ -115,7 +115,7 @@ def main(programs, share):
         data = text.encode()
         path.write_bytes(gzip.compress(data, mtime=0) if path.suffix == ".gz" else data)
 
-    version = output("tidegate", "--version").strip()
+    version = " ".join(output("tidegate", "--version").split()[:2])  # without the commit
     summaries = {"tidegate": "load, read and manage a Tidegate cluster", **SERVERS}
     for name, summary in COMMAND.findall(output("tidegate", "--help")):
         summaries[f"tidegate {name}"] = summary

@@ -89,6 +89,7 @@ foreach(source IN LISTS sources)
   target_link_libraries(test_${name} PRIVATE ${foreign})
 endforeach()
 
+tidegate_report_crashes(test_common_base_crash)
 target_link_options(test_participant_export_lake_location PRIVATE
                     -Wl,--wrap=object_store_list,--wrap=object_store_delete)
 target_link_options(test_coordinator_consensus_libraft_compat_raft_sync PRIVATE ${RAFT_SYNC_WRAP})

@@ -47,7 +47,7 @@ SYSTEM_HEADER = re.compile(
     | (assert|ctype|dirent|dlfcn|endian|errno|execinfo|fcntl|float|ftw|glob|iconv|ifaddrs|inttypes
        |libgen|limits|link|locale|malloc|math|netdb|poll|pthread|pwd|sched|semaphore|setjmp|signal
        |spawn|std\w+|strings?|sysexits|termios|time|ucontext|unistd|\w+intrin|arm_\w+|cpuid|uthash
-       |utlist|search)\.h""",
+       |utlist|search|threads|unwind)\.h""",
     re.X,
 )
 COMMENT_OR_LITERAL = re.compile(

@@ -11,7 +11,9 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "common/base/crash.h"
 #include "common/base/private_dir.h"
+#include "common/base/version.h"
 
 /* A program of its own, so that nothing else needs libpq. */
 static int cli_mirror(int argc, char **argv)
@@ -82,7 +84,7 @@ static int run(int argc, char **argv)
         return 0;
     }
     if (strcmp(argv[1], "--version") == 0) {
-        puts("tidegate " TIDEGATE_VERSION);
+        printf("tidegate %s\n", version_with_commit);
         return 0;
     }
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
@@ -109,6 +111,7 @@ static void reserve_standard_fds(void)
 
 int main(int argc, char **argv)
 {
+    crash_install("tidegate", version_with_commit);
     reserve_standard_fds();
     client_set_allocators();
     private_dir_set_umask();

@@ -8,8 +8,10 @@
 #include "client/mirror/identity_watch.h"
 #include "client/mirror/mirror.h"
 #include "common/base/checksum.h"
+#include "common/base/crash.h"
 #include "common/base/log.h"
 #include "common/base/secret.h"
+#include "common/base/version.h"
 
 enum { STOP_S = 5, RETRY_MS = 100, RETRY_MS_MAX = 5000, FIRST_ATTEMPTS = 3, REFUSALS_MAX = 8 };
 
@@ -389,9 +391,10 @@ int main(int argc, char **argv)
         flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
 
+    crash_install("tidegate-mirror", version_with_commit);
     client_set_allocators();
     if (argc == 2 && strcmp(argv[1], "--version") == 0)
-        return puts("tidegate-mirror " TIDEGATE_VERSION) < 0;
+        return printf("tidegate-mirror %s\n", version_with_commit) < 0;
     int rc = cli_flags_parse(&usage, argc - 1, argv + 1, &args);
     if (rc != CLI_OK)
         return rc == CLI_HELP_SHOWN ? CLI_OK : rc;

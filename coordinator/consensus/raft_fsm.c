@@ -12,6 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/base/checksum.h"
+#include "common/base/crash.h"
 #include "common/base/endian.h"
 #include "common/base/failpoint.h"
 #include "common/base/knob.h"
@@ -72,6 +73,7 @@ bool raft_fsm_fork_snapshot(const struct state *state, uint64_t index, struct sn
     if (pid == 0) {
         struct buf bytes = BUF_INIT;
 
+        crash_unblock_signals();
         alarm(CHILD_TIMEOUT_S);
         dup2(ends[1], STDOUT_FILENO);
         closefrom(STDERR_FILENO + 1); /* the ports and the directory's lock end with the parent */
@@ -181,30 +183,20 @@ int raft_fsm_try_snapshot(struct slice bytes, struct tg_errmsg *msg)
     "and run tidegate-coordinator --show-entry %lu"
 
 static _Thread_local volatile uint64_t applying_index; /* 0 between entries */
-static struct sigaction earlier_actions[NSIG];
 
-/* On return the fault recurs and reaches the earlier handler, such as a sanitizer's. */
-static void raft_fsm_on_crash(int number, siginfo_t *info, void *context)
+static void raft_fsm_on_crash(const struct crash *crash)
 {
     unsigned long index = (unsigned long)applying_index;
 
-    (void)context;
+    (void)crash;
     if (index != 0)
         log_line_error("raft", "crashed while applying log index %lu; " SHOW_ENTRY_HINT, index,
                        index);
-    sigaction(number, &earlier_actions[number], NULL);
-    if (info->si_code <= 0) /* sent by a process, so it would not recur */
-        raise(number);
 }
 
 void raft_fsm_report_crashes(void)
 {
-    static const int numbers[] = {SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV};
-    const struct sigaction action = {.sa_sigaction = raft_fsm_on_crash,
-                                     .sa_flags = SA_SIGINFO | SA_ONSTACK};
-
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        sigaction(numbers[i], &action, &earlier_actions[numbers[i]]);
+    crash_add_check(raft_fsm_on_crash);
 }
 
 /* ---- libraft callbacks ---- */

@@ -4,9 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/crash.h"
 #include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
+#include "common/base/version.h"
 #include "coordinator/consensus/raft_fsm.h"
 #include "coordinator/process/coordinator.h"
 #include "coordinator/process/recover.h"
@@ -62,6 +64,7 @@ int main(int argc, char **argv)
     bool version = false;
     int err;
 
+    crash_install("tidegate-coordinator", version_with_commit);
     private_dir_set_umask();
     /* Raft issues concurrent disk writes in this pool. Must be set before the first loop opens. */
     setenv("UV_THREADPOOL_SIZE", "16", 0);
@@ -91,7 +94,7 @@ int main(int argc, char **argv)
         return print(&text);
     }
     if (err == 0 && version) {
-        puts("tidegate-coordinator " TIDEGATE_VERSION);
+        printf("tidegate-coordinator %s\n", version_with_commit);
         return 0;
     }
     if (err == 0)

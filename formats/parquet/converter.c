@@ -19,11 +19,14 @@
 #include "common/base/bundle.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
+#include "common/base/crash.h"
 #include "common/base/fair_share.h"
+#include "common/base/log.h"
 #include "common/base/memory_account.h"
 #include "formats/parquet/protocol.h"
 
 enum { POLL_MS = 20, STALL_MS = 120000, UNREAD_BYTES = 1 << 20, OUTPUT_BYTES = 256 * 1024 };
+enum { REASON_BYTES = 300 /* in an error message */, CRASH_REPORT_BYTES = 3072 /* in the log */ };
 
 static pthread_mutex_t slots_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct converter *slots; /* all converters of this process */
@@ -36,7 +39,7 @@ struct converter {
     size_t limit; /* of its memory, in bytes */
     struct memory_charge memory; /* the same, if there is an account */
     size_t reason_len;
-    char reason[300];
+    char reason[CRASH_REPORT_BYTES]; /* its standard error, as one line of printable ASCII */
     uint64_t user;
     struct converter *prev, *next; /* in `slots` */
 };
@@ -257,6 +260,13 @@ static int serve_control(struct converter *c, struct tg_errmsg *msg)
     return err;
 }
 
+/* Returns the signal that ended the process, or 0. In the sandbox, the crash handler cannot raise a
+ * signal again, and puts it in the exit status. */
+static int ending_signal(int status)
+{
+    return WIFSIGNALED(status) ? WTERMSIG(status) : MAX(WEXITSTATUS(status) - CRASH_EXIT_BASE, 0);
+}
+
 /* Clears c->pid if the process has ended. */
 static int reap(struct converter *c, struct tg_errmsg *msg)
 {
@@ -270,9 +280,14 @@ static int reap(struct converter *c, struct tg_errmsg *msg)
         return tg_fail(msg, TG_IO, "could not wait for the Parquet converter: %s", strerror(errno));
     while (c->reason_len > 0 && c->reason[c->reason_len - 1] == ' ')
         c->reason[--c->reason_len] = '\0';
-    if (WIFSIGNALED(status))
-        return tg_fail(msg, WTERMSIG(status) == SIGKILL ? TG_IO : TG_CORRUPT,
-                       "the Parquet converter ended with signal %d", WTERMSIG(status));
+    const int number = ending_signal(status);
+    if (number != 0) {
+        if (c->reason_len > 0)
+            log_error("parquet", "converter_crashed output: %s", c->reason);
+        return tg_fail(msg, number == SIGKILL ? TG_IO : TG_CORRUPT,
+                       "the Parquet converter ended with signal %d", number);
+    }
+    c->reason[REASON_BYTES - 1] = '\0';
     if (WEXITSTATUS(status) == CONVERTER_EXIT_REFUSED)
         return tg_fail(msg, TG_CORRUPT, "could not %s the Parquet file: %s",
                        c->options.mode == CONVERTER_READ ? "read" : "write", c->reason);

@@ -38,6 +38,10 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+extern "C" {
+#include "common/base/crash.h"
+#include "common/base/version.h"
+}
 #include "formats/parquet/protocol.h"
 
 using arrow::Status;
@@ -570,6 +574,7 @@ int main(int argc, char **argv)
     arrow::Result<std::shared_ptr<arrow::io::ReadableFile>> file;
     Status status;
 
+    crash_install("tidegate-parquet", version_with_commit);
     if (mode != "read" && mode != "write" && mode != "merge") {
         fputs("Usage: tidegate-parquet read|write|merge <INPUT >OUTPUT\n"
               "Translates between Parquet and Arrow streams for Tidegate's other programs.\n",

@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Entry point of tidegate-participant. */
+#include <librdkafka/rdkafka.h>
+#include <lmdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/crash.h"
 #include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
+#include "common/base/version.h"
 #include "participant/process/participant.h"
 
 #define PURPOSE                                                                                \
@@ -18,6 +22,17 @@ static int print(struct buf *text)
     fwrite(text->data, 1, text->len, stdout);
     buf_close(text);
     return fflush(stdout) == 0 ? 0 : 1;
+}
+
+/* Asks the libraries for their versions, since shared ones may differ from their headers. */
+static void print_version(void)
+{
+    int major, minor, patch;
+
+    mdb_version(&major, &minor, &patch);
+    printf("tidegate-participant %s\n", version_with_commit);
+    printf("LMDB %d.%d.%d\n", major, minor, patch);
+    printf("librdkafka %s\n", rd_kafka_version_str());
 }
 
 static bool wants_example(int argc, char **argv)
@@ -34,6 +49,7 @@ int main(int argc, char **argv)
     bool version = false;
     int err;
 
+    crash_install("tidegate-participant", version_with_commit);
     private_dir_set_umask();
     /* Heartbeats and identity updates block on disk I/O in this pool; libuv's default is 4. */
     setenv("UV_THREADPOOL_SIZE", "8", 0);
@@ -56,7 +72,7 @@ int main(int argc, char **argv)
         return print(&text);
     }
     if (err == 0 && version) {
-        puts("tidegate-participant " TIDEGATE_VERSION);
+        print_version();
         return 0;
     }
     if (err == 0 && !shrink)

@@ -73,13 +73,7 @@ def c(shared):
 
 
 def converters(node):
-    def parent(pid):
-        try:
-            return int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[1])
-        except OSError:  # it has ended
-            return None
-
-    return [int(pid) for pid in os.listdir("/proc") if pid.isdigit() and parent(pid) == node.pid]
+    return node.children()
 
 
 def spools(node):
@@ -272,6 +266,28 @@ def test_stalled_readers_leave_a_converter_to_other_users(cluster, programs):
         assert len(stalled) == 16 and stalled <= set(converters(node))
 
 
+def wait_for_sandbox(node):
+    """Returns the process id of the node's only converter, once that is in its sandbox."""
+    (pid,) = tide.wait_until("the converter starts", lambda: converters(node))
+    filters = node.proc_status("Seccomp_filters")  # a container has some
+    confined = f"Seccomp_filters:\t{int(filters) + 1}\n"
+    tide.wait_until("it is confined", lambda: confined in Path(f"/proc/{pid}/status").read_text())
+    return pid
+
+
+def test_crash_in_the_sandbox_is_logged(cluster, programs):
+    c = cluster(programs=programs)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    node = c.participants[0]
+    replace_converter(c, f"exec '{CONVERTER}' write $2 <&1")  # waits, as in test_sandbox
+    with c.open_load("t", PARQUET) as finish, ThreadPoolExecutor() as pool:
+        load = pool.submit(finish, b"x")
+        os.kill(wait_for_sandbox(node), signal.SIGSEGV)
+        assert "the Parquet converter ended with signal 11" in load.result().text()
+    assert re.search(r"converter_crashed .* build_id=\w{16}.*tidegate-parquet\+0x", node.log())
+
+
 def test_sandbox(cluster, programs):
     c = cluster(programs=programs)
     c.sql("CREATE DATABASE d")
@@ -281,11 +297,8 @@ def test_sandbox(cluster, programs):
     replace_converter(c, f"exec '{CONVERTER}' write $2 <&1")
     with c.open_load("t", PARQUET) as finish, ThreadPoolExecutor() as pool:
         pool.submit(finish, b"x")
-        (pid,) = tide.wait_until("the converter starts", lambda: converters(node))
+        pid = wait_for_sandbox(node)
         process = Path(f"/proc/{pid}")
-        filters = node.proc_status("Seccomp_filters")  # a container has some
-        confined = f"Seccomp_filters:\t{int(filters) + 1}\n"
-        tide.wait_until("it is confined", lambda: confined in (process / "status").read_text())
         os.kill(pid, signal.SIGSTOP)  # so that the end of its input cannot end it
         assert "Threads:\t1\n" in (process / "status").read_text()
         assert sorted(os.listdir(process / "fd")) == ["0", "1", "2"]

@@ -379,6 +379,17 @@ class Node:
         if wait:
             self.wait_ready()
 
+    def children(self):
+        """The ids of the processes that the node's process has started."""
+
+        def parent(pid):
+            try:
+                return int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[1])
+            except OSError:  # it has ended
+                return None
+
+        return [int(p) for p in os.listdir("/proc") if p.isdigit() and parent(p) == self.pid]
+
     def signal(self, number):
         if self.alive():
             with contextlib.suppress(ProcessLookupError):

@@ -9,9 +9,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
-#include <ucontext.h>
 #include <unistd.h>
 
+#include "common/base/crash.h"
 #include "common/base/log_line.h"
 
 struct guarded_map {
@@ -23,8 +23,6 @@ struct guarded_map {
 static struct guarded_map maps[LMDB_GUARD_MAPS_MAX];
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static bool installed;
-static struct sigaction old_bus;
-static struct sigaction old_segv;
 static uintptr_t code_base; /* LMDB's text segment, if it is a shared library */
 static size_t code_len;
 
@@ -32,30 +30,21 @@ const char lmdb_guard_advice[] =
     "this participant's data is corrupt; empty its data directory and start it once with --rejoin "
     "to restore the data from the other participants";
 
-/* Returns 0 on unsupported architectures. */
-static uintptr_t program_counter(const void *context)
-{
-#if defined(__x86_64__)
-    return (uintptr_t)((const ucontext_t *)context)->uc_mcontext.gregs[REG_RIP];
-#elif defined(__aarch64__)
-    return (uintptr_t)((const ucontext_t *)context)->uc_mcontext.pc;
-#else
-    (void)context;
-    return 0;
-#endif
-}
-
 /* A corrupt page can make LMDB access addresses far outside its map. */
-static bool is_in_lmdb_code(const void *context)
+static bool is_in_lmdb_code(uintptr_t instruction)
 {
-    return program_counter(context) - code_base < code_len;
+    return instruction - code_base < code_len;
 }
 
-static void on_fault(int number, siginfo_t *info, void *context)
+static void on_crash(const struct crash *crash)
 {
-    uintptr_t at = (uintptr_t)info->si_addr;
-    bool inside = is_in_lmdb_code(context);
+    const int number = crash->signal;
+    const uintptr_t at = crash->address;
+    const bool inside = is_in_lmdb_code(crash->instruction);
 
+    /* A signal that was sent says nothing about the data, even if it interrupted LMDB. */
+    if (!crash->is_fault || (number != SIGBUS && number != SIGSEGV))
+        return;
     for (unsigned i = 0; i < LMDB_GUARD_MAPS_MAX; i++) {
         const char *path = maps[i].path;
 
@@ -66,8 +55,6 @@ static void on_fault(int number, siginfo_t *info, void *context)
                        lmdb_guard_advice);
         _exit(LMDB_GUARD_EXIT_CODE);
     }
-    /* Unrelated to LMDB: restore the previous handler and let the fault recur. */
-    sigaction(number, number == SIGBUS ? &old_bus : &old_segv, NULL);
 }
 
 /* Finds the shared object that contains LMDB. */
@@ -92,15 +79,11 @@ static int find_code(struct dl_phdr_info *object, size_t size, void *data)
 
 void lmdb_guard_add(const char *path, void *base, size_t len)
 {
-    struct sigaction action = {.sa_sigaction = on_fault, .sa_flags = SA_SIGINFO | SA_ONSTACK};
-
     pthread_mutex_lock(&lock);
     if (!installed) {
         installed = true;
         dl_iterate_phdr(find_code, NULL);
-        sigemptyset(&action.sa_mask);
-        sigaction(SIGBUS, &action, &old_bus);
-        sigaction(SIGSEGV, &action, &old_segv);
+        crash_add_check(on_crash);
     }
     for (unsigned i = 0; i < LMDB_GUARD_MAPS_MAX; i++)
         if (maps[i].path == NULL) {

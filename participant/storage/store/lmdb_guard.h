@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* LMDB reads through mmap, so a disk error, a truncated file or a corrupt page raises SIGBUS or
- * SIGSEGV. This handler reports the affected environment and the remedy, then exits. Other faults
- * go to the previous handler. */
+ * SIGSEGV. After such a fault, this check of the crash handler (crash.h) reports the affected
+ * environment and the remedy, then exits. */
 #ifndef TG_PARTICIPANT_STORAGE_STORE_LMDB_GUARD_H
 #define TG_PARTICIPANT_STORAGE_STORE_LMDB_GUARD_H
 

@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/base/crash.h"
 #include "common/base/log.h"
 #include "coordinator/consensus/raft_fsm.h"
 #include "coordinator/consensus/raft_reject.h"
@@ -165,7 +166,7 @@ static void test_crash_names_the_entry(void **unused)
     static struct raft raft = {.last_applied = 41};
     static struct raft_fsm_shell shell;
     static struct state state;
-    char text[256] = "";
+    char text[4096] = "";
     int ends[2], status;
     void *result;
 
@@ -175,6 +176,7 @@ static void test_crash_names_the_entry(void **unused)
     pid_t child = fork();
     if (child == 0) {
         signal(SIGABRT, SIG_DFL);
+        crash_install("test", "1");
         raft_fsm_report_crashes();
         if (dup2(ends[1], STDERR_FILENO) < 0)
             _exit(1);
@@ -185,9 +187,9 @@ static void test_crash_names_the_entry(void **unused)
         _exit(shell.fsm.apply(&shell.fsm, &entries[0].buf, &result));
     }
     close(ends[1]);
+    assert_int_equal(waitpid(child, &status, 0), child);
     assert_true(read(ends[0], text, sizeof text - 1) > 0);
     close(ends[0]);
-    assert_int_equal(waitpid(child, &status, 0), child);
     assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
     assert_non_null(strstr(text, "crashed while applying log index 42"));
     assert_non_null(strstr(text, "--show-entry 42"));

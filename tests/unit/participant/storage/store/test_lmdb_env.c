@@ -14,12 +14,13 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
-#include "participant/storage/store/lmdb_guard.h"
+#include "common/base/crash.h"
 #include "participant/storage/store/lmdb_txn.h"
 #include "tests/lib/test_dir.h"
 
@@ -364,17 +365,19 @@ static void test_short_write_is_not_fatal(void **state)
     put_all();
 }
 
-/* cmocka replaces signal handlers around each test, so main saves the guard's. */
-static struct sigaction guard;
-
-/* Returns the exit status after a fault at `address`, or 0 if the guard passes it on. */
-static int status_after_fault(const void *address)
+/* Returns the exit status after a SIGBUS with this si_code and address, or -1 if the signal kills. */
+static int status_after_signal(int code, const void *address)
 {
     int status;
     pid_t child = fork();
     if (child == 0) {
-        siginfo_t info = {.si_addr = (void *)(uintptr_t)address};
-        guard.sa_sigaction(SIGBUS, &info, &(ucontext_t){0});
+        siginfo_t info = {.si_signo = SIGBUS, .si_code = code};
+
+        info.si_addr = (void *)(uintptr_t)address;
+        setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
+        signal(SIGBUS, SIG_DFL);
+        crash_install("test", "1");
+        syscall(SYS_rt_tgsigqueueinfo, getpid(), gettid(), SIGBUS, &info);
         _exit(0);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
@@ -393,8 +396,9 @@ static void test_guard_covers_only_the_map(void **state)
     assert_int_equal(lmdb_txn_read(&env, &txn), 0);
     assert_true(lmdb_txn_get(&txn, db, slice_str("k"), &value));
     lmdb_txn_abort(&txn);
-    assert_int_equal(status_after_fault(NULL), 0);
-    assert_int_equal(status_after_fault(value.data), FATAL);
+    assert_int_equal(status_after_signal(BUS_ADRERR, NULL), -1);
+    assert_int_equal(status_after_signal(SI_QUEUE, value.data), -1);
+    assert_int_equal(status_after_signal(BUS_ADRERR, value.data), FATAL);
 }
 
 /* Without this lock, a tool such as mdb_stat would reset the reader table of a running node. */
@@ -473,7 +477,5 @@ int main(void)
         TEST(test_guard_covers_only_the_map),
         TEST(test_lock_file_stays_locked),
     };
-    lmdb_guard_add("none", NULL, 0);
-    sigaction(SIGBUS, NULL, &guard);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
