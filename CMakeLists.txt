@@ -27,7 +27,6 @@ option(TIDEGATE_WERROR "treat warnings as errors" ${compiler_of_ci})
 include(Flags)        # language, warnings, sanitizers
 include(Dependencies) # dep_* targets, one per third-party library
 include(Modules)      # tidegate_module(), tidegate_program()
-include(Faults)       # FAILPOINTS
 
 # ---- common: shared code; depends on no other folder --------------------------------------------
 tidegate_module(common/base      FOREIGN dep_yyjson dep_xxhash dep_lz4 dep_inih)

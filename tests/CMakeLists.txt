@@ -54,7 +54,6 @@ function(tidegate_test name source label timeout)
   math(EXPR timeout "${timeout} * ${TIMEOUT_FACTOR}")
   add_executable(${name} "${source}")
   target_sources(${name} PRIVATE $<TARGET_OBJECTS:tg_tests_case_filter>)
-  tidegate_faults("${source}")
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/bin/tests")
   target_link_libraries(${name} PRIVATE tidegate_flags tidegate_test_flags
                         PkgConfig::pc_cmocka)

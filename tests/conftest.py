@@ -74,8 +74,6 @@ def pytest_runtest_setup(item):
         pytest.skip("needs a build without sanitizers")
     if item.get_closest_marker("parquet") and not Path(tide.BIN, "tidegate-parquet").exists():
         pytest.skip("needs a build with tidegate-parquet")
-    if item.get_closest_marker("failpoints") and not tide.has_failpoints():
-        pytest.skip("needs a build with -DFAILPOINTS=ON")
 
 
 @pytest.hookimpl(wrapper=True)

@@ -32,12 +32,9 @@ ENVIRONMENT = {
     "UBSAN_OPTIONS": "print_stacktrace=1:halt_on_error=1",
     "TSAN_OPTIONS": f"halt_on_error=1:second_deadlock_stack=1:suppressions={SOURCE}/cmake/tsan.supp",
 }
-# One of its cases needs failpoints. It may skip everywhere except in the failpoints stage.
-FAILPOINT_TEST = "test_participant_storage_store_rowset_drop"
 # Stages with their own build, in build-STAGE: its CMake options, and its targets if not all.
 BUILDS = {
     "clang": ("-DCMAKE_C_COMPILER=clang -DCMAKE_BUILD_TYPE=None -DBENCH=ON", []),
-    "failpoints": ("-DFAILPOINTS=ON", ["programs", FAILPOINT_TEST]),
     "fuzz": ("-DCMAKE_C_COMPILER=clang -DFUZZ=ON", ["check_fuzz"]),
     "asan": ("-DSANITIZE=address,undefined", []),
     "asan_long": ("-DSANITIZE=address,undefined", []),
@@ -105,7 +102,7 @@ class Report:
         if self.step(name, command, env):
             self.passed.append(name)
 
-    def suite(self, name, command, env=None, may_skip=()):
+    def suite(self, name, command, env=None):
         """Runs ctest or pytest. `command` ends with the option that names the JUnit file."""
         junit = self.logs / f"{name}.xml"
         junit.unlink(missing_ok=True)
@@ -113,11 +110,11 @@ class Report:
         failures = len(self.failed)
         if junit.exists():
             for case in ElementTree.parse(junit).iter("testcase"):
-                self.add_case(name, case, may_skip)
+                self.add_case(name, case)
         if error and len(self.failed) == failures:
             self.failed.append((name, error))
 
-    def add_case(self, suite, case, may_skip):
+    def add_case(self, suite, case):
         """Counts a pytest test, or each cmocka case in the output of a ctest test."""
         name = f"{suite}: " + ".".join(dict.fromkeys([case.get("classname"), case.get("name")]))
         output = case.findtext("system-out", "") + case.findtext("system-err", "")
@@ -127,7 +124,7 @@ class Report:
         errors = [error.text or "" for error in case if error.tag in ("failure", "error")]
         self.passed += passes
         for skip in skips:
-            if self.strict and case.get("name") not in may_skip:
+            if self.strict:
                 self.failed.append((name, f"unexpected skip: {skip}"))
             else:
                 self.skipped.append(f"{name}: {skip}")
@@ -168,11 +165,11 @@ def without_aslr():
     return prefix if subprocess.run([*prefix, "true"], capture_output=True).returncode == 0 else []
 
 
-def ctest(report, name, directory, *args, env=None, may_skip=(FAILPOINT_TEST,), jobs=TEST_JOBS):
+def ctest(report, name, directory, *args, env=None, jobs=TEST_JOBS):
     command = ["ctest", "--test-dir", directory, "-j", jobs, "--no-tests=error", *args]
     command += ["--test-output-size-passed", 1 << 24, "--test-output-size-failed", 1 << 24]
     command += ["--output-on-failure", "--output-junit"]
-    report.suite(name, without_aslr() + command, env, may_skip)
+    report.suite(name, without_aslr() + command, env)
 
 
 def pytest(report, name, directory, *args, env=None, jobs=TEST_JOBS):
@@ -298,9 +295,8 @@ def flink(report):
 
 def failpoints(report):
     """a kill at each failpoint"""
-    directory = "build-failpoints"
-    ctest(report, "failpoints-c", directory, "-R", FAILPOINT_TEST, may_skip=())
-    pytest(report, "failpoints-python", directory, "-m", "failpoints", jobs=0)
+    if build(report, "build", targets=["python_test_deps"]):
+        pytest(report, "failpoints", "build", "-m", "failpoints", jobs=0)
 
 
 def write_fuzz_dictionary(program):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Properties of the built programs: hardening, and no test hooks in a release."""
+"""Properties of the built programs: their hardening and their libraries."""
 
 import re
 import subprocess
@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 import tide
-from failpoints import POINTS
 
 PROGRAMS = ["tidegate", "tidegate-coordinator", "tidegate-participant", "tidegate-mirror"]
 
@@ -19,11 +18,6 @@ def inspect(program, *command):
 
 def symbols(program, which):
     return set(re.findall(r" [A-Za-z] (\w+)", inspect(program, "nm", "-D", which)))
-
-
-def compiled_failpoints():
-    content = b"".join(Path(tide.BIN, program).read_bytes() for program in PROGRAMS)
-    return {name for name in [*POINTS, "TIDEGATE_FAILPOINTS"] if name.encode() in content}
 
 
 @pytest.mark.unsanitized
@@ -49,12 +43,3 @@ def test_fortified_calls_do_not_bypass_shim(shim):
 
 def test_only_the_mirror_links_libpq():
     assert [p for p in PROGRAMS if "libpq" in inspect(p, "ldd")] == ["tidegate-mirror"]
-
-
-def test_release_has_no_failpoints():
-    assert not compiled_failpoints()
-
-
-@pytest.mark.failpoints
-def test_failpoint_build_has_all_failpoints():
-    assert compiled_failpoints() >= set(POINTS)

@@ -6,7 +6,7 @@ import re
 import ledger
 import next_version
 import tide
-from failpoints import EXPORT_POINTS, POINTS
+from failpoints import EXPORT_POINTS, HOLD_POINTS, POINTS
 
 
 def product_source():
@@ -16,7 +16,8 @@ def product_source():
 
 def test_every_failpoint_is_tested():
     calls = "".join(re.findall(r"FAILPOINT(?:_ERROR)?\(([^;]*);", product_source()))
-    assert set(re.findall(r'"([a-z]+\.[a-z_]+)"', calls)) == {*POINTS, *EXPORT_POINTS}
+    names = set(re.findall(r'"([a-z]+\.[a-z_]+)"', calls))
+    assert names == {*POINTS, *EXPORT_POINTS, *HOLD_POINTS}
 
 
 def test_corruption_events_are_logged():

@@ -2,7 +2,7 @@
 /* Reads the failpoint file and performs its actions. */
 #include "common/base/failpoint.h"
 
-#ifdef TG_FAILPOINTS
+#include <errno.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdint.h>
@@ -12,7 +12,12 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { ARMED_MAX = 64, LINE_BYTES = 128, WORD_BYTES = 64 };
+#include "common/base/check.h"
+#include "common/base/log.h"
+
+enum { ARMED_MAX = 1024, LINE_BYTES = 128, WORD_BYTES = 64, HOLD_POLL_MS = 5 };
+
+const char *failpoint_file;
 
 /* A line that this process has seen. */
 struct armed {
@@ -31,8 +36,7 @@ static struct armed *find_or_add(const char *line, const char *name)
     for (unsigned i = 0; i < armed_count; i++)
         if (strcmp(armed[i].line, line) == 0)
             return &armed[i];
-    if (armed_count == ARMED_MAX)
-        return NULL;
+    TG_CHECK(armed_count < ARMED_MAX);
     struct armed *entry = &armed[armed_count++];
     snprintf(entry->line, sizeof entry->line, "%s", line);
     snprintf(entry->name, sizeof entry->name, "%s", name);
@@ -62,19 +66,37 @@ static bool should_fire(const char *name, const char *line, char action[WORD_BYT
         strcmp(named, name) != 0 || (pid != 0 && pid != getpid()))
         return false;
     struct armed *found = find_or_add(line, name);
-    if (found == NULL || ++found->hits != number)
+    if (++found->hits != number)
         return false;
     found->done++;
     return true;
 }
 
-static bool fire(const char *name, const char *action)
+/* Returns whether the file still has this line. A temporary error, such as a lack of descriptors,
+ * counts as true, so that only the test can release a thread. */
+static bool is_armed(const char *wanted)
+{
+    FILE *file = fopen(failpoint_file, "re");
+    char line[LINE_BYTES];
+    bool found = false;
+    if (file == NULL)
+        return errno != ENOENT;
+    while (!found && fgets(line, sizeof line, file) != NULL)
+        found = strcmp(line, wanted) == 0;
+    fclose(file);
+    return found;
+}
+
+static bool fire(const char *name, const char *action, const char *line)
 {
     long ms = 0;
     fprintf(stderr, "failpoint %s %s\n", name, action);
     if (strcmp(action, "kill") == 0) {
         kill(getpid(), SIGKILL);
-    } else if (sscanf(action, "hold:%ld", &ms) == 1) {
+    } else if (strncmp(action, "hold:", strlen("hold:")) == 0) {
+        while (is_armed(line))
+            sleep_ms(HOLD_POLL_MS);
+    } else if (sscanf(action, "sleep:%ld", &ms) == 1) {
         sleep_ms(ms);
     } else if (sscanf(action, "later:%ld", &ms) == 1) {
         pthread_t thread;
@@ -84,10 +106,18 @@ static bool fire(const char *name, const char *action)
     return strcmp(action, "error") == 0;
 }
 
-bool failpoint_hit(const char *name)
+void failpoints_enable_from_environment(void)
 {
     const char *path = getenv("TIDEGATE_FAILPOINTS");
-    FILE *file = path != NULL ? fopen(path, "re") : NULL;
+    if (path == NULL || path[0] == '\0')
+        return;
+    failpoint_file = path;
+    log_warn("options", "failpoints_enabled file=%s", path);
+}
+
+bool failpoint_hit(const char *name)
+{
+    FILE *file = fopen(failpoint_file, "re");
     char line[LINE_BYTES];
     char action[WORD_BYTES];
     bool due = false;
@@ -98,7 +128,7 @@ bool failpoint_hit(const char *name)
         due = should_fire(name, line, action);
     pthread_mutex_unlock(&lock);
     fclose(file);
-    return due && fire(name, action);
+    return due && fire(name, action, line);
 }
 
 unsigned failpoint_fired(const char *name)
@@ -111,4 +141,3 @@ unsigned failpoint_fired(const char *name)
     pthread_mutex_unlock(&lock);
     return done;
 }
-#endif

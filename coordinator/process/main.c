@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/crash.h"
+#include "common/base/failpoint.h"
 #include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
@@ -103,6 +104,7 @@ int main(int argc, char **argv)
                       err == 0 ? &msg : NULL) != 0)
         err = TG_INVALID;
     knobs_draw_from_environment();
+    failpoints_enable_from_environment();
     config_warn_of_typos(table, coordinator_option_count);
     if (err != 0) {
         config_name_variables(table, coordinator_option_count, &msg);

@@ -282,6 +282,7 @@ static int read_chunks(struct load_pipeline *pipeline, struct load_source *body,
             err = adapt_to_memory(pipeline);
         if (err != 0)
             return err;
+        FAILPOINT("recv.buffer_charged");
         err = fill(pipeline, text, at, space, &bytes, &final);
         if (err != 0)
             return fail_read(pipeline, err);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/crash.h"
+#include "common/base/failpoint.h"
 #include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
@@ -81,6 +82,7 @@ int main(int argc, char **argv)
                       err == 0 ? &msg : NULL) != 0)
         err = TG_INVALID;
     knobs_draw_from_environment();
+    failpoints_enable_from_environment();
     config_warn_of_typos(participant_option_table, participant_option_count);
     if (err != 0) {
         config_name_variables(participant_option_table, participant_option_count, &msg);

@@ -354,7 +354,7 @@ def kinds_for(options, cluster):
     kinds = [kind for kind in kinds if kind]
     unavailable = [kind for kind in kinds if not KINDS[kind].possible(cluster)]
     if unavailable and options.kinds:
-        sys.exit(f"unavailable in this build or with --no-net: {', '.join(unavailable)}")
+        sys.exit(f"unavailable with --no-net: {', '.join(unavailable)}")
     if unavailable:
         print(f"skipping unavailable fault kinds: {', '.join(unavailable)}", flush=True)
     return [kind for kind in kinds if kind not in unavailable]

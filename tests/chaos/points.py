@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Kills or stalls processes at failpoints. Needs a build with FAILPOINTS=ON."""
+"""Kills or stalls processes at failpoints."""
 
-import tide
 from failpoints import NONFATAL, POINTS
 from nemesis import Nemesis
 
@@ -16,10 +15,6 @@ class Point(Nemesis):
         "disturb participant": 2,
         "disturb leader": 2,
     }
-
-    @classmethod
-    def possible(cls, cluster):
-        return tide.has_failpoints()
 
     def crash(self, victims):
         node = victims[0]

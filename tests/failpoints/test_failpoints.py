@@ -125,10 +125,6 @@ class Run:
         self.random = tide.seeded_random()
         self.cluster = cluster
         self.table = retention.Table(cluster, DB, "t")
-        self.armed = os.path.join(cluster.top, "armed")
-        self.disarm()
-        cluster.env["TIDEGATE_FAILPOINTS"] = self.armed
-        cluster.start()
         self.stop = threading.Event()
         self.lock = threading.Lock()
         self.loads = []
@@ -141,12 +137,10 @@ class Run:
 
     def arm(self, name, action, number, pid=None):
         line = f"{name} {action} {number}" + (f" {pid}" if pid else "")
-        # The random comment makes the node treat a repeated line as new.
-        tide.write_atomically(self.armed, f"{line}\n# {self.random.random()}\n")
+        tide.write_atomically(self.cluster.failpoint_file, f"{line}\n")
 
     def disarm(self):
-        with open(self.armed, "w", encoding="utf-8"):
-            pass
+        tide.write_atomically(self.cluster.failpoint_file, "")
 
     def recover(self):
         """Restarts dead nodes and waits for a successful load through each participant."""
@@ -347,7 +341,7 @@ KILLS = int(os.environ.get("FAILPOINT_KILLS", len(POINTS)))
 @pytest.mark.timeout(600 + 30 * KILLS)
 def test_kill_at_every_failpoint(cluster):
     coordinator = ["snapshot_bytes=64k", *tide.AGGRESSIVE_EXPIRY]
-    run = Run(cluster(3, 3, coordinator, tide.AGGRESSIVE_COMPACTION, start=False))
+    run = Run(cluster(3, 3, coordinator, tide.AGGRESSIVE_COMPACTION, failpoints=True))
     names = [name for name in POINTS if os.environ.get("FAILPOINT_ONLY", "") in name]
     names = [names[i % len(names)] for i in range(KILLS)]
     if KILLS > len(POINTS):

@@ -181,35 +181,22 @@ def test_body_size_limit(cluster):
 @pytest.mark.long
 def test_load_memory_limit(cluster):
     limit = 24 << 20
-    c = cluster(1, 1, participant=[f"loads_memory_bytes={limit}", "load_memory_bytes=16m"])
+    options = [f"loads_memory_bytes={limit}", "load_memory_bytes=16m"]
+    c = cluster(1, 1, participant=options, failpoints=True)
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT")
     c.create_table("w", "k INT, v STRING")
     node = c.participants[0]
-    held = []
-    try:
-        # Each incomplete document takes over 4 MiB, and its upload buffers 2 MiB more. The second
-        # makes memory short, so its buffers shrink to as little as 0.5 MiB.
-        for i, total in enumerate((6 << 20, 11 << 20)):
-            sock = connect(node.http)
-            held.append(sock)
-            sock.sendall(
-                request_header(
-                    "PUT",
-                    "/api/d/w/_stream_load",
-                    {
-                        "Content-Length": 8 << 20,
-                        "format": "json",
-                        "read_json_by_line": "false",
-                        "label": f"held-{i}",
-                    },
-                )
-            )
-            sock.sendall(b'{"k": 1, "v": "' + b"x" * (3 << 20))
-            wait_until(
-                "the document is read",
-                lambda total=total: node.metric("tidegate_loads_memory_bytes") >= total,
-            )
+    with contextlib.ExitStack() as stack:
+        headers = {"Content-Length": 8 << 20, "format": "json", "read_json_by_line": "false"}
+        incomplete = b'{"k": 1, "v": "' + b"x" * (2 << 20)
+        for _ in range(2):
+            # A document's buffer doubles from 256 KiB, so the fifth has 4 MiB. After its release,
+            # the load keeps that buffer and waits for the rest of its body.
+            with node.hold("recv.buffer_charged", hit=5) as point:
+                sock = tide.send(node.http, "PUT", "/api/d/w/_stream_load", headers, incomplete)
+                stack.enter_context(sock)
+                point.wait_reached()
         # Small loads still succeed; a large one is rejected.
         c.load_ok("t", b"1\n", {"label": "small"})
         document = b'{"k": 1, "v": "' + b"x" * (9 << 20) + b'"}'
@@ -236,9 +223,6 @@ def test_load_memory_limit(cluster):
                 "memory limit exceeded" in w and fragments in w for w in node.log().splitlines()
             ),
         )
-    finally:
-        for sock in held:
-            sock.close()
     wait_until("the memory is released", lambda: node.metric("tidegate_loads_memory_bytes") == 0)
     assert_rolled_back(c, "t", 1, "again")
     assert load_large(c, "large-2")["Status"] == "Success"

@@ -32,12 +32,14 @@ POINTS = {
 EXPORT_POINTS = [
     f"export.{step}" for step in ("loaded", "written", "committed", "confirmed", "hinted")
 ]
+# Points at which tests only hold a thread; see Node.hold in tide.py.
+HOLD_POINTS = ["recv.buffer_charged"]
 # Actions that may only delay or fail a request: (name, action, node).
 NONFATAL = [
     ("part.rowset_written_before_fsync", "error", "participant"),
-    ("part.bind_before_commit", "hold:1500", "participant"),
+    ("part.bind_before_commit", "sleep:1500", "participant"),
     ("compact.mid_write", "error", "participant"),
     ("compact.before_swap", "error", "participant"),
-    ("compact.after_swap", "hold:1500", "participant"),
-    ("coord.commit_proposed", "hold:1500", "leader"),  # longer than an election takes
+    ("compact.after_swap", "sleep:1500", "participant"),
+    ("coord.commit_proposed", "sleep:1500", "leader"),  # longer than an election takes
 ]

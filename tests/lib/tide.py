@@ -35,6 +35,7 @@ import ssl
 import subprocess
 import tempfile
 import time
+import uuid
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
@@ -150,10 +151,6 @@ def write_atomically(path, text):
 
 def is_sanitized():
     return bool(re.search(rb"__[at]san_init", Path(BIN, "tidegate").read_bytes()))
-
-
-def has_failpoints():
-    return b"TIDEGATE_FAILPOINTS" in Path(BIN, "tidegate-participant").read_bytes()
 
 
 def run(program, *args, status=0, env=None, prefix=()):
@@ -328,6 +325,20 @@ def assert_load_failed(response, message):
 # ---- processes ----
 
 
+class HeldPoint:
+    """A failpoint that Node.hold has armed."""
+
+    def __init__(self, node, name, hit):
+        action = f"hold:{uuid.uuid4().hex[:8]}"
+        self.node = node
+        self.line = f"{name} {action} {hit} {node.pid}\n"
+        self.arrival = f"failpoint {name} {action}"
+
+    def wait_reached(self):
+        """Waits until a thread of the node has stopped at the point."""
+        self.node.wait_log(self.arrival)
+
+
 class Node:
     """A coordinator or participant. `entry` is its record in cluster.json."""
 
@@ -468,6 +479,21 @@ class Node:
     def wait_log(self, text, offset=0):
         wait_until(f"{self} logs {text!r}", lambda: text in self.log(offset))
 
+    @contextlib.contextmanager
+    def hold(self, name, hit=1):
+        """Stops the thread that makes the `hit`th arrival at a failpoint, until the block ends.
+
+        Other threads pass, and so does a restarted node. Yields a HeldPoint. Blocks may be nested,
+        but only one thread of a test may use them."""
+        file = self.cluster.failpoint_file
+        assert file.exists(), "hold() needs a cluster with failpoints=True"
+        point = HeldPoint(self, name, hit)
+        write_atomically(file, file.read_text() + point.line)
+        try:
+            yield point
+        finally:
+            write_atomically(file, file.read_text().replace(point.line, ""))
+
     def bug_report(self):
         """The first sanitizer report or failed assertion in the log, or None."""
         log = self.log()
@@ -507,7 +533,7 @@ class Cluster:
     `coordinator` and `participant` are lists of "option=value"; `env` is added to the environment
     of every node. File systems mounted in `top`/mounts are unmounted on close. With `tls`,
     request() and connect() use TLS for the nodes' HTTP addresses. `programs` is the directory of the
-    build to start."""
+    build to start. With `failpoints`, the nodes read `failpoint_file`; see common/base/failpoint.h."""
 
     source_ip = None  # local address for the harness's own status requests
     open_clusters = set()  # of this process; the report of a failed test shows their logs
@@ -522,12 +548,17 @@ class Cluster:
         env=None,
         tls=TLS,
         programs=BIN,
+        failpoints=False,
     ):
         self.programs = programs
         self.top = os.path.realpath(tempfile.mkdtemp(prefix="tidegate-test-"))
         self.folder = os.path.join(self.top, "c")
         self.manifest = Path(self.folder, "cluster.json")
         self.env = env or {}
+        self.failpoint_file = Path(self.top, "failpoints")
+        if failpoints:
+            self.failpoint_file.touch()
+            self.env = {**self.env, "TIDEGATE_FAILPOINTS": str(self.failpoint_file)}
         self.certs = Path(self.folder, "certs")
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if tls else None
         self.ports = Ports()

@@ -51,7 +51,7 @@ def prepare_copy():
     ):
         shutil.copytree(SOURCE / folder, COPY / folder)
     shutil.copy(SOURCE / "CMakeLists.txt", COPY)
-    options = ["-DFAILPOINTS=ON", "-DTIDEGATE_WERROR=OFF", "-DCMAKE_BUILD_TYPE=None"]
+    options = ["-DTIDEGATE_WERROR=OFF", "-DCMAKE_BUILD_TYPE=None"]
     options.append(f"-DTIDEGATE_DEPS={SOURCE}/build/deps")
     run("cmake", "-S", COPY, "-B", COPY / "build", "-G", "Ninja", *options)
 

@@ -346,24 +346,22 @@ static void test_held_tablet_keeps_staged_rowsets(void **state)
     assert_int_equal(rowset_reader_open(fixture->store, 1, 1, &reader), TG_NOT_FOUND);
 }
 
-/* A rowset is bound between the collector's scan and its delete. Requires failpoints. */
+/* A rowset is bound between the collector's scan and its delete. */
 static void test_bind_after_scan_is_kept(void **state)
 {
-#ifdef TG_FAILPOINTS
     struct fixture *fixture = *state;
     struct collector collector = {.fixture = fixture};
-    char path[TEST_PATH_SIZE];
+    static char path[TEST_PATH_SIZE]; /* failpoints stay active after this test */
     pthread_t thread;
+    failpoint_file = test_dir_path(&fixture->dir, "failpoints", path);
     for (uint32_t i = 0; i < 2; i++) {
         size_t len = i == 0 ? SMALL : LARGE;
-        test_dir_path(&fixture->dir, i == 0 ? "first" : "second", path);
         FILE *file = fopen(path, "w");
         assert_non_null(file);
-        fprintf(file, "gc.after_scan hold:%u 1\n", 3000 + i);
+        fprintf(file, "gc.after_scan hold:%u 1\n", i);
         fclose(file);
         assert_int_equal(fixture_put(fixture, 10 + i, 1 + i, 1, len, len), 0);
         unsigned before = failpoint_fired("gc.after_scan");
-        setenv("TIDEGATE_FAILPOINTS", path, 1);
         atomic_store(&collector.stop, false);
         atomic_store(&collector.target, 10 + i);
         assert_int_equal(pthread_create(&thread, NULL, collect, &collector), 0);
@@ -371,15 +369,11 @@ static void test_bind_after_scan_is_kept(void **state)
             usleep(1000);
         assert_int_equal(bind_one(fixture, 10 + i, 1 + i, 1, 1 + i, len), PUBLISH_BOUND);
         atomic_store(&collector.stop, true);
+        assert_int_equal(unlink(path), 0); /* releases the collector */
         pthread_join(thread, NULL);
-        unsetenv("TIDEGATE_FAILPOINTS");
     }
     assert_int_equal(fixture_check(fixture, 1, 1, SMALL), 0);
     assert_int_equal(fixture_check(fixture, 1, 2, LARGE), 0);
-#else
-    (void)state;
-    skip(); /* needs failpoints; `make failpoints` runs it */
-#endif
 }
 
 /* ---- corrupt records ---- */
