@@ -42,16 +42,24 @@ foreach(name read_pin_snapshot pinned_read_close read_memory_begin read_memory_e
   target_link_options(tg_tests_sim_lake_table INTERFACE -Wl,--wrap=${name})
 endforeach()
 
-set(TIMEOUT_FACTOR 1)
+set(CPU_FACTOR 1)
 if(SANITIZE)
-  set(TIMEOUT_FACTOR 8)
+  set(CPU_FACTOR 8)
 elseif(FUZZ)
-  set(TIMEOUT_FACTOR 3)
+  set(CPU_FACTOR 3)
 endif()
 
-# tidegate_test(NAME SOURCE LABEL TIMEOUT). The timeout, in seconds, only detects hangs.
-function(tidegate_test name source label timeout)
-  math(EXPR timeout "${timeout} * ${TIMEOUT_FACTOR}")
+# Limits the test NAME to CPU_SECONDS, which other work on the machine does not use up. The limit in
+# wall time is 15 minutes longer, and ends a test that waits forever.
+function(tidegate_limit_time name cpu_seconds)
+  math(EXPR cpu_seconds "${cpu_seconds} * ${CPU_FACTOR}")
+  math(EXPR wall_seconds "${cpu_seconds} + 900")
+  target_sources(${name} PRIVATE $<TARGET_OBJECTS:tg_tests_time_limit>)
+  set_property(TEST ${name} APPEND PROPERTY ENVIRONMENT TIDEGATE_TEST_CPU_S=${cpu_seconds})
+  set_property(TEST ${name} PROPERTY TIMEOUT ${wall_seconds})
+endfunction()
+
+function(tidegate_test name source label cpu_seconds)
   add_executable(${name} "${source}")
   target_sources(${name} PRIVATE $<TARGET_OBJECTS:tg_tests_case_filter>)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/bin/tests")
@@ -59,8 +67,9 @@ function(tidegate_test name source label timeout)
                         PkgConfig::pc_cmocka)
   tidegate_link_included(${name} PRIVATE "${source}")
   add_test(NAME ${name} COMMAND ${name})
-  set_tests_properties(${name} PROPERTIES LABELS ${label} TIMEOUT ${timeout}
+  set_tests_properties(${name} PROPERTIES LABELS ${label}
     ENVIRONMENT "TIDEGATE_BIN=${CMAKE_BINARY_DIR}/bin;TIDEGATE_SOURCE=${CMAKE_SOURCE_DIR}")
+  tidegate_limit_time(${name} ${cpu_seconds})
   add_dependencies(check_${label} ${name})
 endfunction()
 
@@ -179,8 +188,8 @@ foreach(source IN LISTS sources)
     add_executable(${target} "${source}" "${CMAKE_SOURCE_DIR}/cmake/fuzz_replay.c")
     add_test(NAME ${target} COMMAND ${target} "${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${stem}"
              "${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${name}")
-    math(EXPR timeout "60 * ${TIMEOUT_FACTOR}")
-    set_tests_properties(${target} PROPERTIES LABELS unit TIMEOUT ${timeout})
+    set_tests_properties(${target} PROPERTIES LABELS unit)
+    tidegate_limit_time(${target} 60)
     add_dependencies(check_unit ${target})
   endif()
   set_target_properties(${target} PROPERTIES RUNTIME_OUTPUT_DIRECTORY

@@ -67,6 +67,18 @@ def private_network():
             assert libc.setns(original.fileno(), CLONE_NEWNET) == 0
 
 
+def pytest_collection_modifyitems(config, items):
+    """Scales each test's time limit, and adds the properties that run.py reads to its report."""
+    default = config.getoption("timeout")
+    if default is None:
+        default = float(config.getini("timeout"))
+    for item in items:
+        own = item.get_closest_marker("timeout")
+        limit = (own.args[0] if own else default) * tide.TIME_FACTOR
+        item.add_marker(pytest.mark.timeout(limit), append=False)
+        item.user_properties.append(("limit_s", limit))
+
+
 def pytest_runtest_setup(item):
     if item.get_closest_marker("privileged") and os.geteuid() != 0:
         pytest.skip("needs root")

@@ -60,6 +60,19 @@ def tail(text, lines=60):
     return "\n".join(line[:400] for line in text.splitlines()[-lines:])
 
 
+def property_of(case, name):
+    """Returns a property that conftest.py has given to a JUnit test case, or None."""
+    found = case.find(f"properties/property[@name='{name}']")
+    return None if found is None else found.get("value")
+
+
+def time_and_limit(case, output):
+    """Returns seconds of CPU time for a C test, and of wall time for others. 0 means no limit."""
+    if cpu := re.search(r"CPU time: ([\d.]+) of (\d+) s$", output, re.M):
+        return float(cpu[1]), float(cpu[2])
+    return float(case.get("time", 0)), float(property_of(case, "limit_s") or 0)
+
+
 class Report:
     def __init__(self, logs, strict):
         self.logs = logs
@@ -67,6 +80,7 @@ class Report:
         self.passed = []
         self.skipped = []
         self.failed = []  # (name, output)
+        self.near_limit = []  # tests that used a quarter of their time limit
 
     def execute(self, name, command, env=None):
         """Runs a command and returns None, or the end of its output if it failed."""
@@ -122,6 +136,9 @@ class Report:
         skips = sorted(set(re.findall(r"\[ +SKIPPED \] (\w+)$", output, re.M)))
         skips += [skip.get("message") for skip in case.findall("skipped")]
         errors = [error.text or "" for error in case if error.tag in ("failure", "error")]
+        seconds, limit = time_and_limit(case, output)
+        if limit and seconds >= limit / 4:
+            self.near_limit.append(f"{name} used {seconds:.0f} s of its limit of {limit:.0f} s")
         self.passed += passes
         for skip in skips:
             if self.strict:
@@ -138,6 +155,8 @@ class Report:
 
     def finish(self):
         """Repeats the failures, since CI may keep only the end. Returns the exit status."""
+        for text in self.near_limit:
+            print(f"NEAR LIMIT {text}")
         for name in self.skipped:
             print(f"SKIPPED {name}")
         for name, output in self.failed[:10]:

@@ -2,7 +2,10 @@
 """The test runner never reports a skip or a failure as a pass."""
 
 import os
+import re
+import shutil
 import threading
+from xml.etree import ElementTree
 
 import pytest
 
@@ -38,6 +41,44 @@ def test_summary(tmp_path, capsys, strict, summary):
     output = capsys.readouterr().out
     assert output.splitlines()[-1] == summary
     assert all(text in output for text in ("assert 1 == 2", "no widget", "test_skips"))
+
+
+def run_with_conftest(tmp_path, source, env=None):
+    """Runs Python tests with the project's settings and hooks, and returns the report."""
+    (tmp_path / "test_sample.py").write_text(f"import pytest, tide\n{source}")
+    shutil.copy(run.SOURCE / "tests/conftest.py", tmp_path)
+    report = run.Report(tmp_path, strict=False)
+    options = ["-c", run.SOURCE / "pyproject.toml", "--rootdir", tmp_path, "--confcutdir", tmp_path]
+    run.pytest(report, "python", tmp_path, tmp_path, *options, env=env, jobs=0)
+    return report
+
+
+def test_tests_near_their_limit_are_named(tmp_path, capsys):
+    report = run.Report(tmp_path, strict=False)
+    limit = '<properties><property name="limit_s" value="600"/></properties>'
+    for name, wall_seconds, content in [
+        ("computes", 80, "<system-out>CPU time: 75.00 of 300 s</system-out>"),
+        ("waits", 500, "<system-out>CPU time: 74.00 of 300 s</system-out>"),
+        ("long", 150, limit),
+        ("short", 149, limit),
+    ]:
+        case = f'<testcase classname="t" name="{name}" time="{wall_seconds}">{content}</testcase>'
+        report.add_case("s", ElementTree.fromstring(case))
+    assert report.finish() == 0
+    assert re.findall(r"NEAR LIMIT s: t.(\w+)", capsys.readouterr().out) == ["computes", "long"]
+
+
+def test_one_factor_scales_the_deadlines(tmp_path):
+    source = """
+@pytest.mark.timeout(100)
+def test_scaled(request, cluster):
+    assert request.node.get_closest_marker("timeout").args == (300,)
+    assert ("limit_s", 300) in request.node.user_properties
+    assert tide.DEADLINE_S == 360
+    assert "--coordinator-option=election_timeout_ms=1800" in cluster(start=False).flags
+"""
+    report = run_with_conftest(tmp_path, source, {"TIDEGATE_TEST_TIME_FACTOR": "3"})
+    assert (len(report.passed), report.failed) == (1, [])
 
 
 def test_failure_is_shown_despite_later_output(tmp_path):

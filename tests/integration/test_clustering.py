@@ -343,7 +343,7 @@ def test_copy_outlasts_a_leader_and_a_long_transaction(cluster):
     c.load_ok("t", b"2\n", {"timeout": "8"})
     c.load_ok("t", b"3\n")
     c.commit(txn)
-    wait_until("it has new buckets", lambda: buckets(c) == [3], 2 * tide.DEADLINE_S)
+    wait_until("it has new buckets", lambda: buckets(c) == [3], 240)
     wait_idle(c)
     assert len(c.scan("t")) == 4099 and not instants(c, "rollback")
 

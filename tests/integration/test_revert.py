@@ -41,7 +41,7 @@ def post(c, table, route, **kwargs):
     return tide.request(c.address(), "POST", f"/api/d/{table}/{route}", **kwargs)
 
 
-def revert(c, table, parameters, seconds=tide.DEADLINE_S):
+def revert(c, table, parameters, seconds=None):
     """Repeats the request until it has completed, with its counts."""
 
     def completed():

@@ -148,7 +148,7 @@ def catalog(request, lake, proxy, tmp_path_factory):
             return tide.request(proxy.address, "GET", "/v1/config", auth=None)
 
     try:
-        tide.wait_until("the catalog responds", responds, 2 * tide.DEADLINE_S, every=0.2)
+        tide.wait_until("the catalog responds", responds, 240, every=0.2)
         client = load_catalog(kind, **settings)
         client.create_namespace("company")
         yield types.SimpleNamespace(kind=kind, client=client, properties=properties)

@@ -73,4 +73,4 @@ class Server:
             assert self.process.poll() is None, self.log.read_text()[-4000:]
             return condition()
 
-        return tide.wait_until(what, check, 2 * tide.DEADLINE_S, every=0.2)
+        return tide.wait_until(what, check, 240, every=0.2)

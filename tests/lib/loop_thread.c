@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "common/base/check.h"
+#include "tests/lib/time_limit.h"
 
 enum { RESPONSE_TIMEOUT_S = 20 };
 
@@ -116,7 +117,7 @@ int rpc_result_wait(struct rpc_result *result)
     struct timespec until;
 
     clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += RESPONSE_TIMEOUT_S;
+    until.tv_sec += RESPONSE_TIMEOUT_S * test_time_factor();
     pthread_mutex_lock(&result->lock);
     while (result->times == 0)
         TG_CHECK(pthread_cond_timedwait(&result->arrived, &result->lock, &until) != ETIMEDOUT);

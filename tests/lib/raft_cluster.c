@@ -16,6 +16,7 @@
 
 #include "coordinator/consensus/raft_core.h"
 #include "tests/lib/test_ports.h"
+#include "tests/lib/time_limit.h"
 
 enum { WAIT_MS_MAX = 60 * 1000, NEVER_MS = 3600 * 1000, ELECTION_MS_MIN = 100 };
 
@@ -136,7 +137,7 @@ static void on_closed(void *data)
 
 uint64_t raft_cluster_deadline(void)
 {
-    return now_ms() + WAIT_MS_MAX;
+    return now_ms() + WAIT_MS_MAX * test_time_factor();
 }
 
 void raft_cluster_step(struct raft_cluster *cluster, uint64_t deadline_ms, const char *awaited)

@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/http/http_router.h"
 #include "common/proto/message.h"
+#include "tests/lib/time_limit.h"
 
 enum { CLOSE_WAIT_MS = 20000 };
 
@@ -190,7 +191,7 @@ void read_api_close_http(struct read_api *api, uint64_t grace_ms)
         return;
     loop_thread_call(&api->thread, close_http, &closing);
     for (unsigned ms = 0; !atomic_load(&api->server_closed); ms++) {
-        TG_CHECK(ms < CLOSE_WAIT_MS);
+        TG_CHECK(ms < CLOSE_WAIT_MS * test_time_factor());
         usleep(1000);
     }
 }

@@ -22,6 +22,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/check.h"
+#include "tests/lib/time_limit.h"
 
 #define ROOT "Authorization: Basic cm9vdDo=\r\n"
 
@@ -236,7 +237,8 @@ enum test_http_end test_http_try(const struct test_call *call, struct test_respo
                call->port);
     test_socket_send_text(fd, buf_cstr(&head));
     buf_close(&head);
-    enum test_http_end end = test_socket_response(fd, TEST_HTTP_TIMEOUT_MS, response);
+    enum test_http_end end =
+        test_socket_response(fd, TEST_HTTP_TIMEOUT_MS * (int)test_time_factor(), response);
     close(fd);
     return end;
 }

@@ -18,6 +18,8 @@ Environment:
     TIDEGATE_TEST_TLS    tls=True by default; tests with clients of their own then fail
     TIDEGATE_TEST_STOP   stop the nodes after a test instead of killing them, so that gcov records
     TIDEGATE_TEST_KNOBS  a seed: every cluster has small_knobs(); tests that count work then fail
+    TIDEGATE_TEST_TIME_FACTOR
+                         an integer that multiplies the deadlines and the election timeout
     SEED                 seed for seeded_random(): a number, or "random"
 """
 
@@ -47,7 +49,8 @@ SHORT = bool(os.environ.get("TIDEGATE_TEST_SHORT"))
 FULL = bool(os.environ.get("TIDEGATE_TEST_FULL"))
 TLS = bool(os.environ.get("TIDEGATE_TEST_TLS"))
 RANDOM_SEED = random.randrange(1, 1 << 31)  # one, so that SEED=n repeats all choices of a test
-DEADLINE_S = 120  # detects hangs; a passing test never waits this long
+TIME_FACTOR = int(os.environ.get("TIDEGATE_TEST_TIME_FACTOR") or 1)
+DEADLINE_S = 120 * TIME_FACTOR  # detects hangs; a passing test never waits this long
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
 BUG_REPORT = re.compile("Sanitizer|runtime error:|check failed:")
 # Participant options under which a few small loads cause flushes and merges.
@@ -99,8 +102,11 @@ class Unsupported(Exception):
     """This machine cannot run the test. pytest reports it as skipped."""
 
 
-def wait_until(what, condition, seconds=DEADLINE_S, every=0.05):
-    """Polls until condition() is true and returns its value. A network error counts as false."""
+def wait_until(what, condition, seconds=None, every=0.05):
+    """Polls until condition() is true and returns its value. A network error counts as false.
+
+    The deadline is `seconds` times TIME_FACTOR, or by default DEADLINE_S."""
+    seconds = DEADLINE_S if seconds is None else seconds * TIME_FACTOR
     deadline = time.monotonic() + seconds
     while True:
         cause = None
@@ -169,6 +175,7 @@ def run(program, *args, status=0, env=None, prefix=()):
 
 # The options of a test's nodes. A drain would delay most stops.
 DEFAULTS = ["disk_reserve_bytes=1m", "drain_s=0"]
+ELECTION_TIMEOUT_MS = int(re.search(r"^#election_timeout_ms = (\d+)", _EXAMPLES, re.M)[1])
 
 
 def is_running(pid):
@@ -410,11 +417,11 @@ class Node:
         self.signal(signal.SIGKILL)
         return self.wait_exit()
 
-    def stop(self, seconds=DEADLINE_S):
+    def stop(self, seconds=None):
         self.signal(signal.SIGTERM)
         return self.wait_exit(seconds)
 
-    def wait_exit(self, seconds=DEADLINE_S):
+    def wait_exit(self, seconds=None):
         """Returns the exit status, which is known only after start()."""
         wait_until(f"{self} exits", lambda: not self.alive(), seconds, every=0.01)
         return self.child.returncode if self.child else None
@@ -443,7 +450,7 @@ class Node:
         except NETWORK_ERRORS as error:
             return repr(error)
 
-    def wait_ready(self, seconds=DEADLINE_S):
+    def wait_ready(self, seconds=None):
         wait_until(f"{self} is ready", lambda: not self.alive() or self.ready(), seconds, 0.02)
         assert self.alive(), f"{self} exited:\n{self.log_tail()}"
 
@@ -576,6 +583,9 @@ class Cluster:
             self.tls.verify_flags |= ssl.VERIFY_X509_STRICT
         for role, options in (("coordinator", coordinator), ("participant", participant)):
             merged = dict(option.split("=", 1) for option in (*DEFAULTS, *options))
+            if role == "coordinator" and TIME_FACTOR != 1:
+                unscaled = int(merged.get("election_timeout_ms", ELECTION_TIMEOUT_MS))
+                merged["election_timeout_ms"] = unscaled * TIME_FACTOR
             self.flags += [f"--{role}-option={name}={value}" for name, value in merged.items()]
         self.coordinators = []
         self.participants = []
@@ -721,7 +731,7 @@ class Cluster:
 
         wait_until(f"{node} is the leader", transferred, every=0.2)
 
-    def wait_ready(self, seconds=DEADLINE_S):
+    def wait_ready(self, seconds=None):
         for node in self.nodes():
             node.wait_ready(seconds)
         self.leader()
@@ -729,7 +739,7 @@ class Cluster:
     def wait_probes(self):
         wait_until("/api/ready succeeds", lambda: not any(n.why_unready() for n in self.nodes()))
 
-    def wait_healthy(self, seconds=DEADLINE_S):
+    def wait_healthy(self, seconds=None):
         self.wait_ready(seconds)
         self.wait_repaired(seconds)
 
@@ -746,7 +756,7 @@ class Cluster:
             lambda: self.leader().metric("tidegate_transactions_publishing") == 0,
         )
 
-    def wait_repaired(self, seconds=DEADLINE_S):
+    def wait_repaired(self, seconds=None):
         wait_until(
             "no replica lags",
             lambda: self.leader().metric("tidegate_replicas_behind") == 0,
