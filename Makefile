@@ -26,9 +26,9 @@
 ## and others), see "Running the tests" in docs/internals/reliability.md.
 
 JOBS ?= $(shell nproc)
-# Stages that mostly wait come first, while the later ones are built. Chaos needs an idle machine.
-CI_STAGES = long lint asan
-NIGHTLY_STAGES = slow privileged models browser flink failpoints clang fuzz asan_long chaos
+# Stages that mostly wait come first, while the later ones are built. The last need an idle machine.
+CI_STAGES = long lint asan alone
+NIGHTLY_STAGES = slow privileged models browser flink failpoints clang fuzz asan_long alone_slow chaos
 SUITES = engines clients lake sources mirror upgrade bare package dist containers
 PREFIX ?= /usr/local
 MINUTES ?= 2

@@ -16,7 +16,7 @@ import re
 import subprocess
 import sys
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -42,6 +42,8 @@ BUILDS = {
     "coverage": ("-DCOVERAGE=ON", []),
     "tsan": ("-DSANITIZE=thread", []),
 }
+# Stages that need an idle machine, and so wait for all of those builds.
+IDLE_STAGES = ("alone", "alone_slow", "chaos")
 # Longer inputs only slow these fuzz targets down. The default is 4096 bytes.
 FUZZ_MAX_LEN = dict(
     addresses=256,
@@ -218,13 +220,15 @@ def files(directories, pattern):
 # ---- stages ----
 
 BASIC = "not (slow or privileged or failpoints or chaos or browser)"
+# The sanitizer stages run the tests marked `alone` with the others, for the sake of their workload.
+PARALLEL = f"{BASIC} and not alone"
 
 
 def test(report):
     """the Release build and the fast, unprivileged tests"""
     if build(report, "build", targets=["python_test_deps"]):
         # Without sanitizers, a fast Python test uses about a quarter of a core.
-        labels, marks = ["-LE", "slow|long"], f"{BASIC} and not long"
+        labels, marks = ["-LE", "slow|long"], f"{PARALLEL} and not long"
         ctest_and_pytest(report, "", "build", labels, marks, jobs=TEST_JOBS * 3 // 2)
 
 
@@ -267,24 +271,36 @@ def clang(report):
 def long(report):
     """the tests that take several seconds each, and the simulator's seeds"""
     if build(report, "build", targets=["python_test_deps"]):
-        labels, marks = ["-L", "slow|long"], f"{BASIC} and long"
+        labels, marks = ["-L", "slow|long"], f"{PARALLEL} and long"
         ctest_and_pytest(report, "long-", "build", labels, marks, jobs=TEST_JOBS * 3 // 2)
 
 
 def slow(report):
     """the slowest unprivileged tests, fault sweeps, and more of the simulator's seeds and scenarios"""
     if build(report, "build", targets=["python_test_deps"]):
-        pytest(report, "slow-tests", "build", "-m", "slow and not privileged")
+        pytest(report, "slow-tests", "build", "-m", "slow and not (privileged or alone)")
         if ninja(report, "sim-build", "build", "test_sim_seeds", "test_sim_scenarios"):
             ctest(report, "seeds", "build", "-R", "test_sim_seeds", env={"SEEDS": "31-150"})
             ctest(report, "scenarios", "build", "-R", "test_sim_scenarios", env={"SEEDS": "2"})
+
+
+def alone(report):
+    """the tests that assert on CPU time or resident memory, one at a time"""
+    if build(report, "build", targets=["python_test_deps"]):
+        pytest(report, "alone-tests", "build", "-m", "alone and not slow", jobs=0)
+
+
+def alone_slow(report):
+    """the slow tests that assert on CPU time or resident memory, one at a time"""
+    if build(report, "build", targets=["python_test_deps"]):
+        pytest(report, "alone-slow-tests", "build", "-m", "alone and slow", jobs=0)
 
 
 def models(report):
     """the test files that compare random histories with a model, for use with another SEED"""
     seeded = [f for f in files(["tests/integration"], "*.py") if "seeded_random" in f.read_text()]
     if build(report, "build", targets=["python_test_deps"]):
-        pytest(report, "model-tests", "build", "-m", BASIC, *seeded)
+        pytest(report, "model-tests", "build", "-m", PARALLEL, *seeded)
 
 
 def browser(report):
@@ -414,6 +430,8 @@ STAGES = {
         clang,
         long,
         slow,
+        alone,
+        alone_slow,
         models,
         browser,
         privileged,
@@ -448,6 +466,8 @@ def run_stages(report, names):
         for name in names:
             print(f"==== {name}: {STAGES[name].__doc__}", flush=True)
             start = time.monotonic()
+            if name in IDLE_STAGES:
+                wait(prepared.values())
             if name not in prepared or prepared[name].result():
                 STAGES[name](report)
             seconds[name] = time.monotonic() - start

@@ -307,6 +307,7 @@ def test_stalled_scanner_yields_its_memory(cluster):
             drain(client, scanners[0])
 
 
+@pytest.mark.alone
 def test_repeated_nested_column_is_charged(cluster):
     c = cluster(1, 1, participant=["memory_bytes=128m"])
     c.sql("CREATE DATABASE d")

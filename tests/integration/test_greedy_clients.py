@@ -222,6 +222,7 @@ def send_unread(stack, node, request):
 
 @pytest.mark.slow
 @pytest.mark.unsanitized
+@pytest.mark.alone
 def test_unread_results_and_unfinished_bodies_stay_within_the_budget(cluster, stack):
     c = cluster(1, 1, coordinator=["memory_bytes=128m"])
     node = c.coordinators[0]

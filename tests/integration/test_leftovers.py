@@ -161,6 +161,7 @@ def wait_collected(c):
     )
 
 
+@pytest.mark.alone
 def test_failed_loads_leak_nothing(cluster):
     c = cluster(1, 3, coordinator=["precommit_timeout_s=1"], participant=["heartbeat_ms=200"])
     c.sql("CREATE DATABASE d")

@@ -179,6 +179,7 @@ def test_body_size_limit(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.alone
 def test_load_memory_limit(cluster):
     limit = 24 << 20
     options = [f"loads_memory_bytes={limit}", "load_memory_bytes=16m"]

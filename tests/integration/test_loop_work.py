@@ -50,6 +50,7 @@ def run(c, statement, auth=tide.AUTH):
 
 
 @pytest.mark.unsanitized
+@pytest.mark.alone
 def test_statements_leave_the_loop_free(cluster):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
@@ -91,6 +92,7 @@ def test_statements_leave_the_loop_free(cluster):
 
 
 @pytest.mark.unsanitized
+@pytest.mark.alone
 def test_mysql_requests_leave_the_loop_free(cluster, tmp_path):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
@@ -151,6 +153,7 @@ def test_mysql_requests_leave_the_loop_free(cluster, tmp_path):
 
 
 @pytest.mark.unsanitized
+@pytest.mark.alone
 def test_commit_of_many_named_partitions(cluster):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
@@ -172,6 +175,7 @@ def test_commit_of_many_named_partitions(cluster):
 
 
 @pytest.mark.unsanitized
+@pytest.mark.alone
 def test_statement_ends_when_its_client_leaves(cluster):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
@@ -239,6 +243,7 @@ def runnable_threads(node):
 
 
 @pytest.mark.unsanitized
+@pytest.mark.alone
 def test_conditions_on_a_peer_are_shared_and_canceled(cluster):
     c = cluster(1, 2, participant=["scans_max=8"])
     c.sql("CREATE DATABASE d")
@@ -313,6 +318,7 @@ def test_many_tablets_are_created_and_counted_in_steps(cluster):
 
 @pytest.mark.unsanitized
 @pytest.mark.parametrize("kind", ["read", "streaming read", "load"])
+@pytest.mark.alone
 def test_read_or_load_ends_when_its_client_leaves(cluster, kind):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
@@ -346,6 +352,7 @@ def test_read_or_load_ends_when_its_client_leaves(cluster, kind):
 
 
 @pytest.mark.unsanitized
+@pytest.mark.alone
 def test_subquery_with_many_columns_and_sort_keys(cluster):
     c = cluster(1, 1)
     columns = ",".join(f"sum({i}) a{i}" for i in range(1000))
@@ -355,6 +362,7 @@ def test_subquery_with_many_columns_and_sort_keys(cluster):
 
 @pytest.mark.long
 @pytest.mark.unsanitized
+@pytest.mark.alone
 def test_snapshots_of_backups_take_turns(cluster):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
@@ -388,6 +396,7 @@ def test_health_does_not_write_to_the_log(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 def test_partition_values_of_a_long_set(cluster):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")

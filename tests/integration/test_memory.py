@@ -17,6 +17,7 @@ def assert_below(used, limit):
     assert used <= limit or tide.SHORT or tide.is_sanitized()
 
 
+@pytest.mark.alone
 def test_idle_and_with_many_labels(cluster):
     c = cluster(1, 1)
     coordinator, participant = c.nodes()
@@ -31,6 +32,7 @@ def test_idle_and_with_many_labels(cluster):
     assert_below(used_mib(coordinator), 20)
 
 
+@pytest.mark.alone
 def test_large_load_into_one_bucket(cluster):
     c = cluster(1, 1)
     (node,) = c.participants

@@ -117,6 +117,7 @@ def stall_reader(node):
     return sock
 
 
+@pytest.mark.alone
 def test_loads_that_expand(cluster):
     c = start(cluster, 128)
     node = c.participants[0]
@@ -136,6 +137,7 @@ def test_loads_that_expand(cluster):
     assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
 
 
+@pytest.mark.alone
 def test_reads_that_expand(cluster):
     c = start(cluster, 256, participants=2)
     row = ",".join(["1"] + [DEFAULT] * 1000)
@@ -154,6 +156,7 @@ def test_reads_that_expand(cluster):
         assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
 
 
+@pytest.mark.alone
 def test_ordered_scan_of_many_wide_tablets(cluster):
     c = start(cluster, 64)
     node = c.participants[0]
@@ -169,6 +172,7 @@ def test_ordered_scan_of_many_wide_tablets(cluster):
     assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
 
 
+@pytest.mark.alone
 def test_background_work_on_rows_that_expand(cluster):
     c = start(cluster, 256)
     node = c.participants[0]
@@ -247,6 +251,7 @@ def union_of_versions(count):
     return " UNION ALL ".join(f"SELECT k FROM d.w FOR VERSION AS OF {v}" for v in range(count))
 
 
+@pytest.mark.alone
 def test_variables_that_expand_in_many_statements(cluster):
     c = start_small(cluster)
     select = f"SELECT coalesce({','.join(['@a'] * 880)}) FROM information_schema.engines"
@@ -256,6 +261,7 @@ def test_variables_that_expand_in_many_statements(cluster):
     assert flood(c, 100, "SELECT engine FROM information_schema.engines") == {0}
 
 
+@pytest.mark.alone
 def test_views_with_many_references_to_a_wide_table(cluster):
     c = start_small(cluster)
     create = f"CREATE OR REPLACE VIEW d.v AS {union_of_versions(64)}"
@@ -265,6 +271,7 @@ def test_views_with_many_references_to_a_wide_table(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.alone
 def test_selects_with_many_references_to_a_wide_table(cluster):
     c = start_small(cluster)
     for _ in range(63):
@@ -276,6 +283,7 @@ def test_selects_with_many_references_to_a_wide_table(cluster):
 
 @pytest.mark.slow
 @pytest.mark.unsanitized
+@pytest.mark.alone
 def test_reads_share_a_wide_schema(cluster):
     c = start_small(cluster)
     for _ in range(63):
@@ -288,6 +296,7 @@ def test_reads_share_a_wide_schema(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.alone
 def test_definitions_that_expand(cluster):
     c = start_small(cluster)
     partitions = ",".join(f"PARTITION p{i} VALUES IN ({'1,' * 4000}1)" for i in range(100))
@@ -298,6 +307,7 @@ def test_definitions_that_expand(cluster):
 
 @pytest.mark.long
 @pytest.mark.unsanitized
+@pytest.mark.alone
 def test_definitions_that_wait_for_the_loop(cluster):
     c = start_small(cluster)
     layout = "RANGE(k) (FROM (0) TO (4000) INTERVAL 1) DISTRIBUTED BY HASH(k) BUCKETS 1024"
@@ -306,6 +316,7 @@ def test_definitions_that_wait_for_the_loop(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.alone
 def test_many_sort_keys_of_a_long_enum(cluster):
     c = start_small(cluster)
     members = ",".join(f"'{i:098}'" for i in range(300))
@@ -327,6 +338,7 @@ def test_insert_whose_load_is_refused_memory(cluster):
 
 @pytest.mark.slow
 @pytest.mark.unsanitized
+@pytest.mark.alone
 def test_all_at_once(cluster):
     budget = tide.scale(512, 512, 1024)
     full = budget == 1024

@@ -93,6 +93,7 @@ def test_stalled_headers(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 def test_stalled_readers(cluster):
     count = tide.scale(20, 80, 200)
     # Under a sanitizer, copying this much output can outlast the default lease.
