@@ -77,6 +77,8 @@ def pytest_collection_modifyitems(config, items):
         limit = (own.args[0] if own else default) * tide.TIME_FACTOR
         item.add_marker(pytest.mark.timeout(limit), append=False)
         item.user_properties.append(("limit_s", limit))
+        if item.get_closest_marker("convention"):
+            item.user_properties.append(("convention", True))
 
 
 def pytest_runtest_setup(item):

@@ -5,6 +5,7 @@
 
 A failed step does not stop later ones, but nothing is tested if its build failed. Each step logs
 to build/log. With --strict, or if CI is set in the environment, an unexpected skip is a failure.
+A test marked `convention` is counted only if it does not pass.
 
 Tests of real processes mostly wait. To use that time, the C tests are built and run beside them, and
 the builds and linters of later stages start at once, at the lowest priority.
@@ -152,7 +153,7 @@ class Report:
             passing = r"\[ RUN +\] (\w+)\n(?:(?!\[ RUN ).*\n)*?\[ +OK \] \1\n"
             output = re.sub(passing, "", output)
             self.failed.append((name, "\n".join(map(tail, [output, *errors]))))
-        elif not passes and not skips:
+        elif not passes and not skips and not property_of(case, "convention"):
             self.passed.append(name)
 
     def finish(self):

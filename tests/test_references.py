@@ -3,10 +3,14 @@
 
 import re
 
+import pytest
+
 import ledger
 import next_version
 import tide
 from failpoints import EXPORT_POINTS, HOLD_POINTS, POINTS
+
+pytestmark = pytest.mark.convention
 
 
 def product_source():

@@ -53,6 +53,12 @@ def run_with_conftest(tmp_path, source, env=None):
     return report
 
 
+def test_conventions_count_only_when_they_fail(tmp_path):
+    report = run_with_conftest(tmp_path, f"pytestmark = pytest.mark.convention{PYTHON_TESTS}")
+    assert report.passed == []
+    assert [name for name, _ in report.failed] == ["python: test_sample.test_fails"]
+
+
 def test_tests_near_their_limit_are_named(tmp_path, capsys):
     report = run.Report(tmp_path, strict=False)
     limit = '<properties><property name="limit_s" value="600"/></properties>'

@@ -4,6 +4,8 @@
 import pytest
 import tidy
 
+pytestmark = pytest.mark.convention
+
 CMAKE = """
 tidegate_module(common/base FOREIGN dep_lz4)
 tidegate_module(common/net USES common/base)

@@ -101,6 +101,7 @@ def test_examples(cluster, page):
         run_commands(script, cluster(start=False), foreground)
 
 
+@pytest.mark.convention
 def test_generated_files_are_current():
     for name, text in reference_pages.generate().items():
         assert (tide.SOURCE / name).read_text() == text, f"{name} is stale; run `make reference`"

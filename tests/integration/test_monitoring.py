@@ -17,6 +17,7 @@ MONITORING = tide.SOURCE / "monitoring"
 ALERTS = (MONITORING / "alerts.yml").read_text()
 
 
+@pytest.mark.convention
 def test_alerts_have_tests_and_runbook_entries():
     names = re.findall(r"alert: (\w+)", ALERTS)
     runbook = (tide.SOURCE / "docs/operate/monitoring.md").read_text()
@@ -25,6 +26,7 @@ def test_alerts_have_tests_and_runbook_entries():
     assert re.findall(r'alertname="(\w+)', (MONITORING / "alerts_test.yml").read_text()) == names
 
 
+@pytest.mark.convention
 def test_every_alert_has_a_problem_in_the_status():
     source = (tide.SOURCE / "coordinator/leader/status/problem_list.h").read_text()
     alerts = set(re.findall(r'^PROBLEM\(.*"(\w+)",$', source, re.M))

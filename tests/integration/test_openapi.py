@@ -38,10 +38,12 @@ def operations():
                 yield server["url"].strip("{}"), method.upper(), path, operation
 
 
+@pytest.mark.convention
 def test_valid():
     openapi_spec_validator.validate(SPEC)
 
 
+@pytest.mark.convention
 def test_routes_and_privileges():
     def name(need):
         return re.sub("PRIV_(.*)", r"\1_PRIV", need).removeprefix("NEED_")
@@ -66,6 +68,7 @@ def members(schema):
     return set(schema.get("properties", ())) | members(list(schema.values()))
 
 
+@pytest.mark.convention
 def test_parameters_and_columns_of_operations():
     described = {(method, path): op for role, method, path, op in operations() if role[0] == "c"}
     for name, row in routes.operations().items():
@@ -85,6 +88,7 @@ def test_parameters_and_columns_of_operations():
             assert ("requestBody" in op) == route.takes_body, name
 
 
+@pytest.mark.convention
 def test_handlers_read_exactly_their_parameters():
     """Reading a parameter that the row lacks stops the leader. One that is not read is ignored."""
     bodies = {}  # by (file, name); the file is None unless the function is static

@@ -55,6 +55,7 @@ def db(c):
         yield connection
 
 
+@pytest.mark.convention
 def test_no_show_is_missing():
     text = (routes.ROOT / "sql/parser/statement_list.h").read_text()
     text = text.replace('SHOW_SCOPE "', '"SHOW ').replace('CATALOG("', 'LEADER("SHOW ')

@@ -6,6 +6,8 @@ import pytest
 import mutants
 
 
+@pytest.mark.slow
+@pytest.mark.convention
 @pytest.mark.parametrize("patch", mutants.PATCHES, ids=lambda patch: patch.stem)
 def test_patch_is_current(patch):
     mutants.apply(patch, mutants.SOURCE, "--dry-run")
