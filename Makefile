@@ -12,6 +12,7 @@
 ## make test SUITE=x  engines, clients, lake, sources, mirror or upgrade; ARGS="-k spark"
 ##                    as root also bare, package, dist or containers
 ## make ci            what else a change must pass: STAGES="lint asan"
+## make stress        repeat the changed tests beside busy processes: BASE=main ROUNDS=20
 ## make nightly       slow tests, faults, fuzzing and random seeds (root)
 ## make coverage      write build/coverage/index.html
 ##
@@ -46,7 +47,7 @@ VENV = build/venv/bin
 PYTHON = $(VENV)/python
 
 .PHONY: all help install deb dist image setup setup-test setup-ci rigs demo playground check test ci \
-	nightly coverage docs reference format bench bench-aging bench-peers bench-growth tsan \
+	stress nightly coverage docs reference format bench bench-aging bench-peers bench-growth tsan \
 	bench-soak bench-faults bench-export bench-mirror failpoints simulate chaos failover powercut sweep fuzz mutants clean distclean \
 	$(SUITES:%=suite-%)
 .NOTPARALLEL:
@@ -113,6 +114,9 @@ endif
 ci: setup-ci
 	scripts/setup lint
 	$(PYTHON) tests/run.py --strict $(or $(STAGES),$(CI_STAGES))
+
+stress: setup-test
+	$(PYTHON) tests/run.py stress
 
 nightly: setup-ci
 	scripts/setup java nightly

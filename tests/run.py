@@ -12,6 +12,7 @@ the builds and linters of later stages start at once, at the lowest priority.
 """
 
 import argparse
+import contextlib
 import os
 import re
 import subprocess
@@ -20,6 +21,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from xml.etree import ElementTree
+
+import changed_tests
 
 SOURCE = Path(__file__).resolve().parents[1]
 VENV_BIN = Path(sys.executable).parent
@@ -33,6 +36,8 @@ ENVIRONMENT = {
     "UBSAN_OPTIONS": "print_stacktrace=1:halt_on_error=1",
     "TSAN_OPTIONS": f"halt_on_error=1:second_deadlock_stack=1:suppressions={SOURCE}/cmake/tsan.supp",
 }
+# Folders whose tests only `make test SUITE=...` sets up.
+OTHER_SUITES = ("clients", "containers", "engines", "lake", "mirror", "sources", "upgrade")
 # Stages with their own build, in build-STAGE: its CMake options, and its targets if not all.
 BUILDS = {
     "clang": ("-DCMAKE_C_COMPILER=clang -DCMAKE_BUILD_TYPE=None -DBENCH=ON", []),
@@ -422,6 +427,65 @@ def coverage(report):
         print(f"{tail((report.logs / 'gcovr.log').read_text(), 3)}\nreport: {output}")
 
 
+@contextlib.contextmanager
+def busy_processes(count):
+    """Runs processes that only use CPU time. They also end if the runner is killed."""
+    loop = ["sh", "-c", f"while kill -0 {os.getpid()}; do :; done"]
+    # Linux may share the CPU between sessions, and every node has a session of its own.
+    processes = [subprocess.Popen(loop, start_new_session=True) for _ in range(count)]
+    try:
+        yield
+    finally:
+        for process in processes:
+            process.kill()
+            process.wait()
+
+
+def count_python_tests(report, tests, marks):
+    """Returns how many cases of these pytest ids have `marks`."""
+    if not tests:
+        return 0
+    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", marks, *tests]
+    result = subprocess.run(command, capture_output=True, text=True)
+    if result.returncode not in (0, 5):  # 5 means that no test was selected
+        report.failed.append(("stress", tail(result.stdout + result.stderr)))
+    return len(re.findall(r"^\S*::", result.stdout, re.M))
+
+
+def repeat(report, programs, python_tests, marks, jobs):
+    """Runs C programs and Python tests ROUNDS times, or until one fails."""
+    failures = len(report.failed)
+    cases = count_python_tests(report, python_tests, marks)
+    for number in range(1, int(os.environ.get("ROUNDS") or 20) + 1):
+        if len(report.failed) > failures:
+            return
+        if programs:
+            ctest(report, f"stress-c-{number}", "build", "-R", f"^({'|'.join(programs)})$")
+        if cases:
+            name = f"stress-{'python' if jobs else 'alone'}-{number}"
+            pytest(report, name, "build", "-m", marks, *python_tests, jobs=min(jobs, cases))
+
+
+def stress(report):
+    """the tests changed since BASE (main), or TESTS, ROUNDS (20) times beside busy processes"""
+    base = os.environ.get("BASE") or "main"
+    tests = os.environ.get("TESTS", "").split()
+    if not tests:
+        for test in changed_tests.since(base):
+            if Path(test).parts[1] in OTHER_SUITES:
+                report.skipped.append(f"{test}: needs the set-up of its suite")
+            else:
+                tests.append(test)
+    print("\n".join(tests) or f"no test to repeat since {base}; set BASE=COMMIT or TESTS=FILES")
+    programs = [changed_tests.program_of(test) for test in tests if test.endswith(".c")]
+    python_tests = [test for test in tests if not test.endswith(".c")]
+    if tests and build(report, "build", targets=["python_test_deps", *programs]):
+        needs_idle = "alone or chaos"
+        with busy_processes(2 * JOBS):
+            repeat(report, programs, python_tests, f"not ({needs_idle} or convention)", TEST_JOBS)
+        repeat(report, [], python_tests, needs_idle, jobs=0)
+
+
 STAGES = {
     stage.__name__: stage
     for stage in (
@@ -445,6 +509,7 @@ STAGES = {
         asan_full,
         tsan,
         coverage,
+        stress,
     )
 }
 

@@ -7,6 +7,7 @@ import shutil
 import threading
 from xml.etree import ElementTree
 
+import changed_tests
 import pytest
 
 import run
@@ -123,3 +124,42 @@ def test_later_stage_is_built_early_at_low_priority(tmp_path, monkeypatch, build
     assert int((tmp_path / "nice").read_text()) == min(priority + 19, 19)
     assert report.passed == ([True, priority] if builds else [True])
     assert report.finish() == (0 if builds else 1)
+
+
+def test_stress_finds_the_changed_tests(tmp_path, monkeypatch):
+    source = """
+LIMIT = 1
+def fixture(): return LIMIT
+def test_indirect(fixture): pass
+def test_untouched(): pass
+@mark(1)
+def test_decorated(): pass
+"""
+    monkeypatch.chdir(tmp_path)
+    for name in [name for name in os.environ if name.startswith("GIT_")]:
+        monkeypatch.delenv(name)  # in a hook, these name the developer's repository
+    monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
+    os.makedirs("tests/unit/base")
+    for name in ("edited", "deleted", "same"):
+        (tmp_path / f"tests/test_{name}.py").write_text(source)
+    for command in ("init", "add .", "-c user.name=a -c user.email=a@b commit -m first"):
+        changed_tests.git(*command.split())
+    (tmp_path / "tests/test_edited.py").write_text(source.replace("1", "2"))
+    (tmp_path / "tests/test_deleted.py").unlink()
+    (tmp_path / "tests/unit/base/test_new.c").touch()
+    assert changed_tests.since("HEAD") == [
+        "tests/test_edited.py::test_decorated",
+        "tests/test_edited.py::test_indirect",
+        "tests/unit/base/test_new.c",
+    ]
+    assert changed_tests.program_of("tests/unit/base/test_new.c") == "test_base_new"
+
+
+def test_stress_stops_at_the_first_failure(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("ROUNDS", raising=False)
+    os.mkdir("build")
+    (tmp_path / "build/CTestTestfile.cmake").write_text("add_test(passes_once mkdir folder)\n")
+    report = run.Report(tmp_path, strict=False)
+    run.repeat(report, ["passes_once"], [], "", jobs=0)
+    assert (len(report.passed), len(report.failed)) == (1, 1)
