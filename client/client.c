@@ -152,7 +152,6 @@ static size_t append_bounded(struct request *request, struct buf *out, size_t ma
     return request->err == 0 ? len : 0;
 }
 
-/* NOLINTNEXTLINE(readability-non-const-parameter): libcurl defines the signature. */
 static int on_connected(void *data, char *peer_ip, char *local_ip, int peer_port, int local_port)
 {
     struct request *request = data;

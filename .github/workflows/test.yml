@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# `make test` on the systems that .ci/run does not cover. The images are bare, so this also tests
+# .ci/run on Debian, and `make test` on other systems. The images are bare, so this also tests
 # scripts/setup.
 name: test
 
@@ -16,6 +16,32 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  ci:
+    name: .ci/run on debian:12
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: debian:12
+      # As below. The sanitizers also need to turn off address randomization.
+      options: --init --privileged --sysctl net.ipv6.conf.all.disable_ipv6=0
+    steps:
+      - name: Install git
+        run: |
+          apt-get update
+          apt-get install -y git
+          git config --system safe.directory '*'
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: .ci/run
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-ci
+          path: |
+            build/log
+            build/deps/log
+
   test:
     name: ${{ matrix.image }} on ${{ matrix.runner }}
     strategy:

@@ -103,7 +103,6 @@ void tls_count_handshake_failure(struct tls *tls)
     metric_add(tls->handshake_failures, 1);
 }
 
-/* NOLINTNEXTLINE(readability-non-const-parameter): OpenSSL defines the signature. */
 static int choose_certificate(SSL *ssl, int *alert, void *data)
 {
     const struct tls *tls = data;
