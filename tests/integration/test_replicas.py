@@ -396,12 +396,10 @@ def test_unusable_store_prints_advice(cluster):
         kept = shutil.copytree(node.data, f"{c.top}/kept")
         path = Path(node.data, name, "data.mdb")
         path.write_bytes(damage(path.read_bytes()))
-        assert start_fails(node, "--rejoin") in (1, 70)
+        assert start_fails(node, "keep its directory") in (1, 70)
         shutil.rmtree(node.data)
         shutil.move(kept, node.data)
         node.start()
-    wipe(node)  # following the advice works
-    rejoin(node)
     with alone(c, node):
         assert count(c, "t") == BIG
 

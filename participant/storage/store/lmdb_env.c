@@ -58,8 +58,6 @@ int lmdb_env_err(const struct lmdb_env *env, const char *what, int code)
         return TG_BUSY;
     case MDB_TXN_FULL:
         return TG_LIMIT;
-    case MDB_VERSION_MISMATCH:
-        return TG_UNSUPPORTED;
     case MDB_PANIC:
         store_fatal(env->name, what, code);
     default:
@@ -67,7 +65,9 @@ int lmdb_env_err(const struct lmdb_env *env, const char *what, int code)
     }
     log_error("store", "lmdb environment=%s during=%s code=%d reason=%s", env->name, what, code,
               log_quote(mdb_strerror(code)));
-    if (code == MDB_CORRUPTED || code == MDB_PAGE_NOTFOUND || code == MDB_INVALID)
+    /* Other formats were refused earlier (lmdb_format.h), so a wrong version is a corrupt header. */
+    if (code == MDB_CORRUPTED || code == MDB_PAGE_NOTFOUND || code == MDB_INVALID ||
+        code == MDB_VERSION_MISMATCH)
         return TG_CORRUPT;
     return TG_IO;
 }

@@ -27,8 +27,9 @@ static uintptr_t code_base; /* LMDB's text segment, if it is a shared library */
 static size_t code_len;
 
 const char lmdb_guard_advice[] =
-    "this participant's data is corrupt; empty its data directory and start it once with --rejoin "
-    "to restore the data from the other participants";
+    "this participant's data is corrupt; keep its directory, which may be the only copy; unless "
+    "tidegate status says that other participants have its data, you need a backup; see "
+    "docs/operate/runbook.md#corrupt-participant";
 
 /* A corrupt page can make LMDB access addresses far outside its map. */
 static bool is_in_lmdb_code(uintptr_t instruction)

@@ -14,7 +14,8 @@ enum { LMDB_GUARD_MAPS_MAX = 64, LMDB_GUARD_EXIT_CODE = 70 /* EX_SOFTWARE, as st
 void lmdb_guard_add(const char *path, void *base, size_t len);
 void lmdb_guard_remove(const char *path);
 
-/* Tells the operator how to recover from a corrupt store. */
+/* Tells the operator how to recover from a corrupt store. Only the leader knows whether other
+ * replicas exist, so the text refers to the status, and never advises giving up the directory. */
 extern const char lmdb_guard_advice[];
 
 #endif

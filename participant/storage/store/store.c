@@ -18,6 +18,7 @@
 #include "common/proto/msg_register.h"
 #include "participant/storage/store/disk_reserve.h"
 #include "participant/storage/store/intent_log.h"
+#include "participant/storage/store/lmdb_format.h"
 #include "participant/storage/store/page_cache.h"
 #include "participant/storage/store/rowset_cache.h"
 #include "participant/storage/store/rowset_drop.h"
@@ -262,11 +263,10 @@ static int check_format(struct store *store, bool *is_new, struct tg_errmsg *msg
         return 0;
     if (format == STORE_FORMAT_LEVEL_1)
         return tg_fail(msg, TG_UNSUPPORTED, "data_dir " FEATURE_LEVEL_TOO_OLD);
-    return tg_fail(
-        msg, TG_UNSUPPORTED,
-        "store format %u is not supported (expected %u); use the Tidegate version that wrote it, "
-        "or start with an empty data_dir and --rejoin to restore the data from other replicas",
-        format, STORE_FORMAT);
+    return tg_fail(msg, TG_UNSUPPORTED,
+                   "store format %u is not supported (expected %u); keep the directory, and run "
+                   "the Tidegate version that wrote it",
+                   format, STORE_FORMAT);
 }
 
 static int initialize(struct store *store)
@@ -372,10 +372,24 @@ static void discard_lone_header(const struct store *store, const char *name)
     close(fd);
 }
 
+static int check_lmdb_format(const char *dir, struct tg_errmsg *msg)
+{
+    int major, minor, patch;
+    (void)mdb_version(&major, &minor, &patch);
+    int err = lmdb_format_check_library(major, minor, patch, msg);
+    if (err == 0)
+        err = lmdb_format_check_file(dir, "meta", msg);
+    for (int i = 0; i < BLOCK_CLASSES && err == 0; i++)
+        err = lmdb_format_check_file(dir, block_names[i], msg);
+    return err;
+}
+
 static int open_parts(struct store *store, struct tg_errmsg *msg)
 {
     bool is_new = false;
-    int err = lock_directory(store, msg);
+    int err = check_lmdb_format(store->dir, msg);
+    if (err == 0)
+        err = lock_directory(store, msg);
     if (err == 0 && lacks_blocks(store))
         discard_lone_header(store, "meta");
     /* A store in another format must be left as it was. */

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "participant/storage/store/lmdb_format.h"
 #include "participant/storage/store/store_internal.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/storage/store/store_fixture.h"
@@ -116,6 +117,17 @@ static void test_newer_format_refused(void **state)
     assert_format_refused(*state, "\377\0\0\0", "store format 255 is not supported");
 }
 
+static void test_only_lmdb_0_9_is_accepted(void **state)
+{
+    struct tg_errmsg msg = {0};
+    (void)state;
+    assert_int_equal(lmdb_format_check_library(0, 9, 24, &msg), 0);
+    assert_int_equal(lmdb_format_check_library(0, 9, 90, &msg), TG_UNSUPPORTED);
+    assert_int_equal(lmdb_format_check_library(1, 9, 0, &msg), TG_UNSUPPORTED);
+    assert_int_equal(lmdb_format_check_library(1, 0, 2, &msg), TG_UNSUPPORTED);
+    assert_non_null(strstr(msg.text, "has loaded LMDB 1.0.2"));
+}
+
 static void test_missing_format_is_corrupt(void **state)
 {
     struct fixture *fixture = *state;
@@ -190,6 +202,7 @@ int main(void)
         TEST(test_older_format_refused),
         TEST(test_level_1_refused_once_it_has_joined),
         TEST(test_newer_format_refused),
+        cmocka_unit_test(test_only_lmdb_0_9_is_accepted),
         TEST(test_missing_identity_is_corrupt),
         TEST(test_missing_format_is_corrupt),
         TEST(test_directory_is_locked),
