@@ -9,10 +9,6 @@
 #include "coordinator/machine/state/move.h"
 #include "coordinator/machine/state/recycle_bin.h"
 
-#define ADVICE                                                                                   \
-    "mount its data directory or start the other participants; if the data is lost, start with " \
-    "--rejoin"
-
 static bool is_known(const struct participants *participants, const char *uuid)
 {
     return participants_find_uuid(participants, uuid) != NULL ||
@@ -32,14 +28,16 @@ static const struct participant_info *newest_at(const struct participants *parti
     return found;
 }
 
-/* A lease is not enough: of nodes that lose their disks together, one has the last to expire. */
-static unsigned running_slots(const struct tablet *tablet, const struct health *health,
-                              uint64_t now_ms)
+/* The slots of the running participants other than `node`. A lease is not enough: of nodes that lose
+ * their disks together, one has the last to expire. */
+static unsigned running_slots(const struct tablet *tablet, node_id node,
+                              const struct health *health, uint64_t now_ms)
 {
     unsigned slots = 0;
 
     for (unsigned i = 0; i < tablet->replica_count; i++)
-        if (health_find(health, tablet->replicas[i].node) != NULL &&
+        if (tablet->replicas[i].node != node &&
+            health_find(health, tablet->replicas[i].node) != NULL &&
             health_heartbeat_age_ms(health, tablet->replicas[i].node, now_ms) <=
                 health->lease_ms / 2)
             slots |= 1u << i;
@@ -53,7 +51,7 @@ static bool has_last_copy(const struct tablet *tablet, unsigned copies, node_id 
     int slot = tablet_slot(tablet, node);
 
     return slot >= 0 && !tablet->table->purged && (copies >> slot & 1) != 0 &&
-           (copies & running_slots(tablet, health, now_ms)) == 0;
+           (copies & running_slots(tablet, node, health, now_ms)) == 0;
 }
 
 static bool has_last_seal(const struct state *state, const struct txn *txn, node_id node,
@@ -124,25 +122,42 @@ static unsigned copies_of(const struct tablet *tablet, node_id node, bool is_emp
     return tablet_healthy(tablet) | (is_empty && slot >= 0 ? 1u << slot : 0);
 }
 
-static int check_copies(const struct state *state, node_id node, bool is_empty,
-                        const struct health *health, uint64_t now_ms, struct tg_errmsg *msg)
+int replace_check_copies(const struct state *state, node_id node, bool is_empty,
+                         const struct health *health, uint64_t now_ms, struct tg_errmsg *msg)
 {
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next)
         if (tablet->touched_count > 0 &&
             has_last_copy(tablet, copies_of(tablet, node, is_empty), node, health, now_ms) &&
-            !others_have_all(state, tablet, node, running_slots(tablet, health, now_ms)))
+            !others_have_all(state, tablet, node, running_slots(tablet, node, health, now_ms)))
             return tg_fail(msg, TG_CONFLICT,
-                           "cannot replace participant %u: no running participant has its tablet "
-                           "%" PRIu64 " of table %s%s; " ADVICE,
-                           node, tablet->id, tablet->table->name, recycle_hint(tablet->table));
+                           "no running participant has its tablet "
+                           "%" PRIu64 " of table %s%s",
+                           tablet->id, tablet->table->name, recycle_hint(tablet->table));
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
         if (has_last_seal(state, txn, node, health, now_ms))
             return tg_fail(msg, TG_CONFLICT,
-                           "cannot replace participant %u: no running participant has its rows of "
-                           "transaction [%" PRIu64 "]; " ADVICE,
-                           node, txn->id);
+                           "no running participant has its rows of "
+                           "transaction [%" PRIu64 "]",
+                           txn->id);
     return 0;
+}
+
+/* Fails with `err` if replacing the node's directory could lose rows. */
+static int check_replacement(const struct state *state, node_id node, bool is_empty,
+                             const struct health *health, uint64_t now_ms, int err,
+                             struct tg_errmsg *msg)
+{
+    struct tg_errmsg why;
+
+    if (replace_check_copies(state, node, is_empty, health, now_ms, &why) == 0)
+        return 0;
+    return tg_fail(
+        msg, err,
+        "cannot replace participant %u: %s; mount its data directory or start the other "
+        "participants; if the data is lost, you need a backup: a start with --rejoin does not "
+        "bring those rows back; see docs/operate/runbook.md#participant-disk-lost",
+        node, why.text);
 }
 
 int replace_plan(const struct state *state, const struct health *health,
@@ -152,8 +167,14 @@ int replace_plan(const struct state *state, const struct health *health,
     const struct participant_info *old = newest_at(&state->participants, message->rpc);
     const bool is_empty = message->cluster_uuid[0] == '\0';
     const bool is_foreign = !is_empty && strcmp(message->cluster_uuid, state->cluster_uuid) != 0;
+    const bool is_new_with_id = is_empty && message->requested_id != 0 &&
+                                !is_known(&state->participants, message->node_uuid);
 
     *node = 0;
+    /* The state machine refuses a taken id too, but advises --rejoin without knowing who is running. */
+    if (is_new_with_id && !message->rejoin)
+        return check_replacement(state, message->requested_id, true, health, now_ms, TG_REFUSED,
+                                 msg);
     if (old == NULL || message->requested_id != 0 || is_foreign ||
         is_known(&state->participants, message->node_uuid) ||
         (old->decommissioning && move_replica_count(state, old->node) == 0))
@@ -163,7 +184,9 @@ int replace_plan(const struct state *state, const struct health *health,
                        "participant %u has the address %s, and its lease has not expired; if it "
                        "is still running, give this node another advertise_host",
                        old->node, old->rpc);
-    int err = message->rejoin ? 0 : check_copies(state, old->node, is_empty, health, now_ms, msg);
+    int err = message->rejoin
+                  ? 0
+                  : check_replacement(state, old->node, is_empty, health, now_ms, TG_CONFLICT, msg);
     if (err == 0)
         *node = old->node;
     return err;

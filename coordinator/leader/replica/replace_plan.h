@@ -13,9 +13,16 @@
 #include "coordinator/machine/state/state.h"
 
 /* Sets *node to the id to take over, or to 0 for an ordinary registration. Returns TG_CONFLICT if
- * the node has to wait. */
+ * the node has to wait, and TG_REFUSED if an empty directory is configured with the id of a
+ * participant that may have the last copy of some rows. */
 int replace_plan(const struct state *state, const struct health *health,
                  const struct msg_register *message, uint64_t now_ms, node_id *node,
                  struct tg_errmsg *msg);
+
+/* Returns TG_CONFLICT, and names a tablet or a transaction, if `node` may have rows that no other
+ * running participant has. Pass is_empty unless a directory with data takes the node's place. Visits
+ * all tablets and open transactions. */
+int replace_check_copies(const struct state *state, node_id node, bool is_empty,
+                         const struct health *health, uint64_t now_ms, struct tg_errmsg *msg);
 
 #endif

@@ -12,8 +12,14 @@
  * has no guard.
  *
  * Commands are in backquotes. The text after {?down} appears only if one of the problem's nodes has that
- * condition, and that after {?} always. {?gone} requires that no node has reached any of them for
- * STATUS_GONE_S; advice that discards a node or its data belongs there. */
+ * condition, and that after {?} always. Advice that can lose data says so. If it gives up a node, it
+ * belongs after one of the first four of these conditions:
+ *
+ *     {?gone}                   no node has reached any of the problem's nodes for STATUS_GONE_S
+ *     {?gone_without_majority}  they are gone, and the remaining voters are no majority
+ *     {?replaceable}            running participants have all rows of the problem's participants
+ *     {?gone_and_replaceable}   they are both gone and replaceable
+ *     {?irreplaceable}          one of them may have rows that no running participant has */
 #ifndef PROBLEM
 #define PROBLEM(...)
 #endif
@@ -21,15 +27,15 @@
 
 PROBLEM(log_is_old, OUTAGE, 0, "TidegateLogIsOld",
     "The coordinators' log lacks commits that participants have seen, because a coordinator was started from an old copy of its directory. Any table may lack rows, so all refuse reads and loads. Nothing is deleted.",
-    "Stop the coordinators. Run `tidegate-coordinator --config FILE --recover-alone --accept-loss` on the one that has the newer log, usually the one that is down; do not choose by term. If that log is gone, run it on the leader, which loses the missing commits.",
+    "Read the runbook first: a recovery can lose commits, and is wrong if you restored nothing or if the cluster worked after the restore. Otherwise stop the coordinators, and copy their directories. Run `tidegate-coordinator --config FILE --recover-alone --accept-loss` on the one that has the newer log, usually the one that is down; do not choose by term. If that log is gone, run it on the leader, which loses the missing commits.",
     "runbook.md#a-coordinator-has-an-old-directory")
 PROBLEM(other_cluster, OUTAGE, ALARM_OTHER_CLUSTER, "TidegateOtherCluster",
     "Nodes with the data of another cluster contacted these coordinators in the last two minutes. If all coordinators lost their directories, they have formed a new, empty cluster, and those nodes hold your tables. Nothing is deleted.",
-    "Do not empty those nodes, and load nothing. Stop the coordinators, and give them their old directories; if those are gone, restore a backup. If this is the right cluster, stop the nodes that log other_cluster, or correct their coordinators option.",
+    "Do not empty those nodes, and load nothing. Stop the coordinators, and give them their old directories, which loses what was loaded into the new cluster; if those are gone, restore a backup. If this is the right cluster, stop the nodes that log other_cluster, or correct their coordinators option.",
     "runbook.md#all-coordinators-lost")
 PROBLEM(no_leader, OUTAGE, 0, "TidegateNoLeader",
     "No coordinator leads, so nothing can be committed, and only reads with consistency=local work.",
-    "{?down}Start the coordinators that have stopped. {?}Check the logs and clocks of those that run, and the network between them. {?gone}If the disks of a majority are lost for good, recover from a survivor as the runbook describes; do not bootstrap again.",
+    "{?down}Start the coordinators that have stopped. {?}Check the logs and clocks of those that run, and the network between them. {?gone_without_majority}If the disks of a majority are lost for good, recover from a survivor as the runbook describes, which can lose acknowledged commits; do not bootstrap again.",
     "runbook.md#coordinator-down")
 PROBLEM(coordinators_full, OUTAGE, 0, "TidegateDiskFilling",
     "No majority of the coordinators is running and has disk space, so new loads are refused.",
@@ -37,7 +43,7 @@ PROBLEM(coordinators_full, OUTAGE, 0, "TidegateDiskFilling",
     "runbook.md#disk-full")
 PROBLEM(no_participants, OUTAGE, 0, "TidegateNodeDown",
     "The leader reaches no participant, so nothing can be loaded or read.",
-    "{?down}Start the participants that have stopped. {?}The logs of running participants say why they cannot register; check the network too.",
+    "{?down}Start the participants that have stopped. {?}The logs of running participants say why they cannot register; check the network too. {?irreplaceable}Keep their data directories: rows that are in none of them can come only from a backup.",
     "runbook.md#participant-down")
 PROBLEM(state_full, OUTAGE, 0, "TidegateStateNearLimit",
     "The metadata has reached state_memory_max, so new loads are refused.",
@@ -49,7 +55,7 @@ PROBLEM(label_memory_full, OUTAGE, 0, "TidegateArchiveFailing",
     "runbook.md#archive-full-or-lost")
 PROBLEM(tables_unreadable, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables have no healthy replica on a running participant, so their reads and loads fail.",
-    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?verifying}Wait for those that are verifying, as after --recover-alone or --rejoin. {?}`tidegate node list` counts the replicas that await repair. {?incomplete}If all stay incomplete, follow the runbook. {?gone}Only if they are gone for good: `tidegate declare-lost {db} {table}`",
+    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?verifying}Wait for those that are verifying, as after --recover-alone or --rejoin. {?}`tidegate node list` counts the replicas that await repair. {?incomplete}If all stay incomplete, follow the runbook. {?gone}Only if they are gone for good, give up their rows, which cannot be undone, and load those again from a backup or their source: `tidegate declare-lost {db} {table}`",
     "runbook.md#lost-data")
 PROBLEM(tables_without_quorum, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables lack a majority of healthy replicas with disk space, so their loads fail.",
@@ -73,7 +79,7 @@ PROBLEM(replicas_differ, CRITICAL, 0, "TidegateReplicasDiffer",
     "runbook.md#replicas-differ")
 PROBLEM(coordinator_diverged, CRITICAL, 0, "",
     "These coordinators have applied other log entries than the leader, because coordinators were started from old copies of their directories. If one of them leads, tables, labels and grants may change.",
-    "Stop them, and keep a copy of their directories. Then replace them like coordinators whose disks are lost.",
+    "Stop the coordinator that was down while the others were restored, even if it is not listed here. Move its directory aside, and replace it as the runbook describes. The commits that only it has are lost.",
     "runbook.md#a-coordinator-has-an-old-directory")
 PROBLEM(leader_not_responding, WARNING, 0, "TidegateNoLeader",
     "The leader did not report the status. It is busy, has just failed, cannot be reached from here, or runs an older version.",
@@ -85,7 +91,7 @@ PROBLEM(coordinator_down, WARNING, 0, "TidegateNodeDown",
     "runbook.md#coordinator-down")
 PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
     "These participants do not respond.",
-    "Check their hosts and logs. Start those that have stopped, and restart any that hang. {?gone}If a disk is lost, start the node with an empty one, and with --rejoin if it has a configured ID. If it is gone for good: `tidegate node drop {participant}`",
+    "Check their hosts and logs. Start those that have stopped, and restart any that hang. {?irreplaceable}Keep their data directories: some of their rows are on no running participant, and could otherwise come only from a backup. {?replaceable}Other participants have all their data, so a lost or corrupt directory can be replaced. {?gone_and_replaceable}If a host is gone for good, add a participant in its place. Then drop the old one, whose directory can never be used again: `tidegate node drop {participant}`",
     "runbook.md#participant-down")
 PROBLEM(disk_stalled, WARNING, 0, "TidegateDiskStalled",
     "Syncs of these nodes hang. Requests avoid them wherever the other nodes have a quorum.",
@@ -129,7 +135,7 @@ PROBLEM(recycle_bin_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicate
     "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(too_few_participants, WARNING, 0, "TidegateTabletsUnderReplicated",
     "The replication_num of these tables exceeds the number of participants, so their missing replicas cannot be replaced.",
-    "Add participants, or lower it: `ALTER TABLE {db}.{table} SET (\"replication_num\" = \"{replicas}\")`",
+    "Add participants, or accept fewer copies: `ALTER TABLE {db}.{table} SET (\"replication_num\" = \"{replicas}\")`",
     "operations.md#change-the-number-of-replicas")
 PROBLEM(single_replica, WARNING, 0, "",
     "These tables have one replica, so each stops when any of its participants does, and is lost with a disk.",
@@ -140,7 +146,7 @@ PROBLEM(replicas_differed, WARNING, ALARM_MISMATCH, "TidegateReplicasDiffer",
     "Keep the logs. Those of this coordinator name the tablet and the participants.",
     "runbook.md#replicas-differ")
 PROBLEM(corruption_found, WARNING, ALARM_CORRUPTION, "TidegateCorruptionFound",
-    "The scrubber found corrupt data on these participants in the last six hours. Other replicas repair it.",
+    "The scrubber found corrupt data on these participants in the last six hours. Other replicas repair it, if the table has any; otherwise those rows need a backup.",
     "Check the kernel log and the disk. If it happens again, use `tidegate node decommission`.",
     "monitoring.md#tidegatecorruptionfound")
 PROBLEM(snapshots_refused, WARNING, ALARM_SNAPSHOTS_REFUSED, "TidegateSnapshotsRefused",
@@ -177,7 +183,7 @@ PROBLEM(auto_increment_near_limit, WARNING, 0, "TidegateNearLimit",
     "monitoring.md#tidegatenearlimit")
 PROBLEM(export_files_near_limit, WARNING, 0, "TidegateNearLimit",
     "An export of these tables has 80% of the files that it can have. At the limit, it pauses.",
-    "Find the export of {db}.{table} with `SHOW EXPORT`, and raise its file_rows. If it keeps growing, continue in a new location or table.",
+    "Find the export of {db}.{table} with `SHOW EXPORT`, and raise its file_rows. If it keeps growing, continue in a new location or table, but keep the old files: only they have the partitions that the table no longer has.",
     "monitoring.md#tidegatenearlimit")
 PROBLEM(reverts_near_limit, WARNING, 0, "TidegateNearLimit",
     "These tables store 80% of the reverted loads that a table can store. At the limit, no further load is reverted.",
@@ -189,7 +195,7 @@ PROBLEM(column_ids_near_limit, WARNING, 0, "TidegateNearLimit",
     "monitoring.md#tidegatenearlimit")
 PROBLEM(renames_near_limit, WARNING, 0, "TidegateNearLimit",
     "Within the longest retention of a table, the cluster has had 80% of the renames and drops that it remembers. Beyond the limit, older positions in the feeds of their databases expire, as do reads by time of reused names.",
-    "Replace rows with INSERT OVERWRITE instead of replacing tables, or shorten the longest retention.",
+    "Replace rows with INSERT OVERWRITE instead of replacing tables, or shorten the longest retention, which deletes older versions.",
     "monitoring.md#tidegatenearlimit")
 PROBLEM(archive_failing, WARNING, ALARM_ARCHIVE_FAILING, "TidegateArchiveFailing",
     "Finished transactions could not be archived in the last minutes. They accumulate until new loads are refused.",
@@ -225,7 +231,7 @@ PROBLEM(loads_delayed, WARNING, ALARM_LOADS_DELAYED, "TidegateLoadsDelayed",
     "tuning.md#back-pressure")
 PROBLEM(transaction_stuck, WARNING, 0, "TidegateTransactionStuck",
     "These transactions have been open for over 30 minutes.",
-    "Restart the job that owns each. Only if no job will commit it: `tidegate txn abort --db {db} --txn {name}`",
+    "Restart the job that owns each. An abort discards its rows, and a job that has checkpointed them does not send them again. Only if no job will commit it: `tidegate txn abort --db {db} --txn {name}`",
     "monitoring.md#tidegatetransactionstuck")
 PROBLEM(routine_load_paused, WARNING, 0, "TidegateRoutineLoadPaused",
     "An error has paused these Routine Loads.",
@@ -249,7 +255,7 @@ PROBLEM(export_failing, WARNING, 0, "TidegateExportFailing",
     "monitoring.md#tidegateexportfailing")
 PROBLEM(export_lagging, WARNING, 0, "TidegateExportLagging",
     "These exports are over an hour late. Their tables keep all versions since.",
-    "See `SHOW EXPORT FOR {db}.{name}`. Resume the job if it is paused, or stop it if it is not needed.",
+    "See `SHOW EXPORT FOR {db}.{name}`. Resume the job if it is paused. Stop it only if it is not needed, because the versions that it has not exported can then expire.",
     "monitoring.md#tidegateexportlagging")
 PROBLEM(export_rewriting, WARNING, 0, "TidegateExportLagging",
     "These exports are over a minute late, and most of what they write replaces files that had changed rows.",

@@ -63,6 +63,9 @@ struct status_facts {
     /* Sets of participants with a replica of a tablet that has no healthy one. Repair is either still at work
      * on that replica, or has found nothing with which to complete it. */
     struct node_set verifying, incomplete;
+    /* Participants that are down, by whether running participants have all their rows. One that was
+     * not examined is in neither set. */
+    struct node_set replaceable, irreplaceable;
     uint64_t replicas_left; /* to be repaired or copied */
     uint64_t repair_s;      /* an estimate of how long that takes; 0: unknown */
     bool log_is_old;        /* rule 28: an old log is not served */

@@ -340,15 +340,46 @@ static void count_node(const char *role, const struct node_facts *node, const ch
     count->gone += !node->is_online && !node->is_reached && node->silent_s >= STATUS_GONE_S;
 }
 
+static unsigned count_participants_in(const struct problem *problem, const struct node_set *set)
+{
+    unsigned count = 0;
+
+    for (uint32_t i = 0; i < NODES_MAX; i++)
+        count += node_set_has(&problem->participants, i) && node_set_has(set, i);
+    return count;
+}
+
+static unsigned count_voters(const struct status_facts *facts)
+{
+    unsigned voters = 0;
+
+    for (uint32_t i = 0; i < facts->coordinator_count; i++)
+        voters += facts->coordinators[i].votes;
+    return voters;
+}
+
 /* Evaluates {?condition}; see problem_list.h. */
 static bool has_condition(const struct report *report, enum problem_kind kind,
                           const char *condition)
 {
+    const struct status_facts *facts = report->facts;
+    const struct problem *problem = &report->problems[kind];
     struct condition_count count = {.condition = condition};
 
     each_node(report, kind, count_node, &count);
+    const bool are_gone = count.all > 0 && count.gone == count.all;
+    const bool are_replaceable = count_participants_in(problem, &facts->replaceable) == count.all;
+
     if (strcmp(condition, "gone") == 0)
-        return count.all > 0 && count.gone == count.all;
+        return are_gone;
+    if (strcmp(condition, "gone_without_majority") == 0)
+        return are_gone && 2 * count.gone >= count_voters(facts);
+    if (strcmp(condition, "gone_and_replaceable") == 0)
+        return are_gone && are_replaceable;
+    if (strcmp(condition, "replaceable") == 0)
+        return are_replaceable;
+    if (strcmp(condition, "irreplaceable") == 0)
+        return count_participants_in(problem, &facts->irreplaceable) > 0;
     return condition[0] == '\0' || count.matches > 0;
 }
 

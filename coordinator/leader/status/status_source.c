@@ -14,6 +14,7 @@
 #include "coordinator/leader/health/coordinator_verdict.h"
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/leader/replica/repair_daemon.h"
+#include "coordinator/leader/replica/replace_plan.h"
 #include "coordinator/leader/txn/backpressure.h"
 #include "coordinator/machine/state/rebucket.h"
 
@@ -21,6 +22,7 @@ enum {
     KEEP_MS_MIN = 200,
     KEEP_TABLETS_PER_MS = 32, /* a pass takes about 1% of the time for which it is kept */
     LOSSY_S = 3600,           /* for which a job that has lost values is reported */
+    DOWN_EXAMINED_MAX = 8,    /* each of these participants takes a pass over the tablets */
     LAG_MS = 5000
 };
 
@@ -301,6 +303,24 @@ static void collect_repairs(struct status_source *source, const struct state *st
     }
 }
 
+static void collect_replaceable(struct status_source *source, const struct state *state,
+                                uint64_t now_ms)
+{
+    struct status_facts *facts = &source->facts;
+    unsigned examined = 0;
+
+    facts->replaceable = facts->irreplaceable = (struct node_set){0};
+    for (uint32_t i = 0; i < facts->participant_count && examined < DOWN_EXAMINED_MAX; i++) {
+        if (facts->participants[i].is_online)
+            continue;
+        const int err = replace_check_copies(state, state->participants.list[i].node, true,
+                                             source->context->health, now_ms, NULL);
+
+        node_set_put(err == 0 ? &facts->replaceable : &facts->irreplaceable, i, true);
+        examined++;
+    }
+}
+
 static void add_txn(struct status_source *source, const struct catalog *catalog,
                     const struct txn *txn, struct object_facts object)
 {
@@ -439,6 +459,7 @@ const struct status_facts *status_source_facts(struct status_source *source)
         state, state_bytes(state), context->options.state_memory_max, (uint64_t[LIMIT_KINDS]){0});
     collect_tables(source, state, &sets, now_ms);
     collect_repairs(source, state);
+    collect_replaceable(source, state, now_ms);
     collect_txns(source, state, consensus->ops->elapsed_ms(consensus));
     collect_jobs(source, state, consensus->ops->elapsed_ms(consensus));
     source->until_ms =

@@ -37,12 +37,14 @@ static int check_new(const struct state *state, const struct msg_register *messa
 {
     if (participants_was_dropped(&state->participants, message->node_uuid))
         return tg_fail(msg, TG_REFUSED,
-                       "node %s was dropped from this cluster: start it with an empty directory",
+                       "node %s was dropped from this cluster; to add it as a new participant, "
+                       "move its data directory aside and create a new one",
                        message->node_uuid);
     if (message->cluster_uuid[0] != '\0')
         return tg_fail(msg, TG_REFUSED,
                        "node %s is not registered, although its data directory belongs to this "
-                       "cluster; start it with an empty directory",
+                       "cluster; keep the directory, which may have rows that no other has, and "
+                       "see docs/operate/runbook.md#a-replaced-directory-returns",
                        message->node_uuid);
     if (message->requested_id != 0 &&
         participants_find(&state->participants, message->requested_id) != NULL)
@@ -68,11 +70,12 @@ static int check_known(const struct participant_info *participant,
         return tg_fail(msg, TG_REFUSED, "this data directory belongs to participant %u, not to %u",
                        participant->node, message->requested_id);
     if (message->previous_nonce != participant->nonce && message->new_nonce != participant->nonce)
-        return tg_fail(msg, TG_FENCED,
-                       "another process registered as participant %u with this data directory, or "
-                       "the directory is an old copy; if the current one is lost, start with "
-                       "--rejoin to fetch the missing data from the other participants",
-                       participant->node);
+        return tg_fail(
+            msg, TG_FENCED,
+            "another process registered as participant %u with this data directory, or "
+            "the directory is an old copy; if the current one is lost, start with "
+            "--rejoin, which recovers only those later rows that other participants have",
+            participant->node);
     return 0;
 }
 
@@ -118,8 +121,8 @@ static int check_rejoin(const struct state *state, const struct participant_info
         return check_known(*old, message, msg);
     if (*old == NULL && message->requested_id <= state->participants.dropped_high)
         return tg_fail(msg, TG_REFUSED,
-                       "participant %u was dropped and cannot rejoin; start it with an empty "
-                       "directory, without --rejoin",
+                       "participant %u was dropped and cannot rejoin; to add it as a new "
+                       "participant, start it with a new directory, without --rejoin",
                        message->requested_id);
     return *old != NULL ? 0 : check_new(state, message, msg);
 }

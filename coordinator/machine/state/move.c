@@ -70,8 +70,8 @@ int move_check_decommission(const struct state *state, node_id node, uint32_t le
                             struct tg_errmsg *msg)
 {
     if (left == 0)
-        return tg_fail(msg, TG_REFUSED, "no participant would be left without participant %u",
-                       node);
+        return tg_fail(msg, TG_REFUSED,
+                       "no participant would be left without participant %u; add one first", node);
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
         if (!table->purged && table->db != SYSTEM_DB_ID && table->replication > left)
             return tg_fail(
@@ -102,7 +102,9 @@ static int check_copies(const struct state *state, const struct txn *txn, node_i
                 return tg_fail(
                     msg, TG_REFUSED,
                     "participant %u has the only copy of the rows that transaction [%" PRIu64
-                    "] wrote to tablet %" PRIu64 "; commit or abort it first",
+                    "] wrote to tablet %" PRIu64
+                    "; start the participant and commit the transaction, or abort that, which "
+                    "discards its rows",
                     node, txn->id, tablet->id);
         }
     return 0;
@@ -116,7 +118,8 @@ int move_check_drop(const struct state *state, node_id node, struct tg_errmsg *m
         if (depends_on(tablet, tablet_healthy(tablet), node))
             return tg_fail(msg, TG_REFUSED,
                            "tablet %" PRIu64 " of table %s%s would be left without a healthy "
-                           "replica: participant %u has the last one",
+                           "replica: participant %u has the last one; start it and decommission "
+                           "it, or if its disk is lost, see docs/operate/runbook.md#lost-data",
                            tablet->id, tablet->table->name, recycle_hint(tablet->table), node);
     for (const struct txn *txn = state->txns.open.first; err == 0 && txn != NULL; txn = txn->next)
         err = check_copies(state, txn, node, msg);

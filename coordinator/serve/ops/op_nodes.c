@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "coordinator/leader/health/table_health.h"
+#include "coordinator/leader/replica/replace_plan.h"
 #include "coordinator/machine/state/move.h"
 #include "coordinator/serve/ops/op_call.h"
 #include "sql/parser/variables.h"
@@ -166,9 +167,25 @@ static int check_decommission(const struct op_call *call, node_id node, struct t
     if (err == 0 && move_check_decommission(op_state(call), node, alive, NULL) != 0)
         err = tg_fail(msg, TG_REFUSED,
                       "cannot decommission participant %u: only %u of the %u participants that "
-                      "would remain are alive, too few for a table's replication_num",
+                      "would remain are alive, too few for a table's replication_num; start the "
+                      "others, or add one",
                       node, alive, active);
     return err;
+}
+
+/* Refuses a drop that would leave some rows only on participants that are down. The state calls their
+ * replicas healthy, but their disks may be lost, and a dropped directory can never return. */
+static int check_copies_are_running(const struct op_call *call, node_id node, struct tg_errmsg *msg)
+{
+    struct tg_errmsg why;
+
+    if (replace_check_copies(op_state(call), node, true, call->context.health, op_now_ms(call),
+                             &why) == 0)
+        return 0;
+    return tg_fail(msg, TG_REFUSED,
+                   "cannot drop participant %u: %s; start a participant that has those rows, or if "
+                   "all their disks are lost, see docs/operate/runbook.md#lost-data",
+                   node, why.text);
 }
 
 /* A live node must be drained first; a dead node's replicas are rebuilt from the others. */
@@ -178,10 +195,11 @@ static int check_drop(const struct op_call *call, node_id node, struct tg_errmsg
 
     if (replicas > 0 && is_alive(call, node))
         return tg_fail(msg, TG_REFUSED,
-                       "participant %u is alive and has %u replicas; decommission it, or stop it "
-                       "and wait for its lease to expire",
+                       "participant %u is alive and has %u replicas; decommission it first, which "
+                       "moves them to the other participants",
                        node, replicas);
-    return move_check_drop(op_state(call), node, msg);
+    const int err = move_check_drop(op_state(call), node, msg);
+    return err != 0 ? err : check_copies_are_running(call, node, msg);
 }
 
 static int respond_with_state(struct op_call *call, struct tg_errmsg *msg)

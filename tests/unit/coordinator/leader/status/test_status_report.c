@@ -203,6 +203,7 @@ static void lose(uint64_t mask, uint64_t silent_s, bool is_reached)
         if ((mask >> i & 1) != 0)
             f.participants[i] =
                 (struct node_facts){.id = i + 1, .is_reached = is_reached, .silent_s = silent_s};
+    f.irreplaceable = (struct node_set){{mask}};
     objects->health.unreadable = objects->health.without_quorum =
         (struct tablet_defect){1, {{mask}}};
 }
@@ -214,15 +215,39 @@ static void test_advice_fits_the_condition(void **state)
     CASE(lose(2, STATUS_GONE_S - 1, false), "partial partial tables_unreadable participant_down");
     assert_int_equal(occurrences("drop") + occurrences("declare-lost") + occurrences("empty"), 0);
     CASE(lose(2, STATUS_GONE_S, false), "partial partial tables_unreadable participant_down");
-    assert_int_equal(occurrences("`tidegate node drop 2`") + occurrences("declare-lost d t`"), 2);
+    assert_int_equal(occurrences("Keep their data") + occurrences("declare-lost d t`"), 2);
+    assert_int_equal(occurrences("node drop") + occurrences("can be replaced"), 0);
     assert_int_equal(occurrences("caused_by"), 0);
-    CASE(lose(6, STATUS_GONE_S, false), "partial partial tables_unreadable participant_down");
-    assert_int_equal(occurrences("node drop ID`"), 1);
     CASE(lose(2, STATUS_GONE_S, true), "partial partial tables_unreadable link_down");
     assert_int_equal(occurrences("drop") + occurrences("declare-lost") + occurrences("tart "), 0);
     objects->health.under_replicated = (struct tablet_defect){1, {{2}}};
     expect_as("root", FINE " tables_under_replicated");
     assert_int_equal(occurrences("tart ") + occurrences("room") + occurrences("{?"), 0);
+}
+
+static void test_drop_is_advised_only_if_all_are_replaceable(void **state)
+{
+    (void)state;
+    reset();
+    for (uint64_t replaceable = 0; replaceable < 4; replaceable++) {
+        f.participants[0] = f.participants[1] = (struct node_facts){.silent_s = STATUS_GONE_S};
+        CASE(f.replaceable.words[0] = replaceable, FINE " participant_down");
+        assert_int_equal(occurrences("node drop ID`"), replaceable == 3);
+        assert_int_equal(occurrences("can be replaced"), replaceable == 3);
+    }
+}
+
+static void test_recovery_is_advised_only_without_a_majority(void **state)
+{
+    (void)state;
+    reset();
+    for (unsigned gone = 1; gone <= 2; gone++) {
+        for (unsigned i = 1; i <= gone; i++)
+            f.coordinators[i] =
+                (struct node_facts){.id = i + 1, .votes = true, .silent_s = STATUS_GONE_S};
+        CASE(f.leader = 0, "failing failing no_leader coordinator_down");
+        assert_int_equal(occurrences("recover from a survivor"), gone == 2);
+    }
 }
 
 static void test_only_advice_for_lost_nodes_deletes_data(void **state)
@@ -231,7 +256,7 @@ static void test_only_advice_for_lost_nodes_deletes_data(void **state)
 
     (void)state;
     for (size_t i = 0; i < KINDS; i++) {
-        const char *gone = strstr(kinds[i].action, "{?gone}");
+        const char *gone = strstr(kinds[i].action, "{?gone");
 
         for (size_t j = 0; j < sizeof words / sizeof *words; j++) {
             const char *word = strcasestr(kinds[i].action, words[j]);
@@ -275,6 +300,7 @@ static void test_any_participant_can_be_named(void **state)
                 (struct node_facts){.id = i + 1, .is_online = i != lost, .silent_s = STATUS_GONE_S};
         objects->health.under_replicated.tablets = 1;
         node_set_put(&objects->health.under_replicated.participants, lost, true);
+        node_set_put(&f.replaceable, lost, true);
         expect_as("root", FINE " participant_down tables_under_replicated");
         snprintf(advice, sizeof advice, "node drop %u`", lost + 1);
         assert_int_equal(occurrences(advice), 1);
@@ -304,6 +330,8 @@ int main(void)
         cmocka_unit_test(test_any_participant_can_be_named),
         cmocka_unit_test(test_every_problem_is_reported),
         cmocka_unit_test(test_advice_fits_the_condition),
+        cmocka_unit_test(test_drop_is_advised_only_if_all_are_replaceable),
+        cmocka_unit_test(test_recovery_is_advised_only_without_a_majority),
         cmocka_unit_test(test_only_advice_for_lost_nodes_deletes_data),
         cmocka_unit_test(test_consequences_name_their_cause),
         cmocka_unit_test(test_tables_are_limited_and_hidden),
