@@ -58,6 +58,7 @@ VIOLATIONS = {
     "message.includes( searches": {"client/a.js": 'error.message.includes("a");\n'},
     "keeps its old cause": {"client/a.c": 'snprintf(msg->text, 2, "a");\n'},
     "loses its cause": {"client/a.c": 'tg_fail(msg, err, "%s", p->msg.text);\n'},
+    "moving it aside": {"client/a.c": 'puts("corrupt; empty its "\n    "data directory");\n'},
     "call cycle": {"client/a.c": function("a", "b"), "client/b.c": function("b", "a")},
     "calls r_record": {
         "client/a.c": function("a", "r_record"),

@@ -50,6 +50,11 @@ SYSTEM_HEADER = re.compile(
        |utlist|search|threads|unwind)\.h""",
     re.X,
 )
+DESTRUCTIVE_ADVICE = re.compile(
+    r"(?<!not )(?<!an )\b(empty|delete|remove|wipe|erase|clear) "
+    r"((the|its|their|this|that|all) ([\w']+ ){0,2}(director(y|ies)|data_dir)|data_dir)",
+    re.I,
+)
 COMMENT_OR_LITERAL = re.compile(
     r"""(^\#include[^\n]*) | /\*.*?\*/ | //[^\n]* | "(?:\\.|[^"\\\n])*" | '(?:\\.|[^'\\\n])+'""",
     re.X | re.S | re.M,
@@ -143,6 +148,14 @@ def check_messages(path, code):
         yield "copying a message loses its cause; use tg_fail_with, tg_wrap or tg_cause"
 
 
+def check_advice(text):
+    """No message may tell the user to destroy a data directory, which may be the only copy."""
+    joined = re.sub(r'"[\s\\]*\n\s*"', "", text)
+    for token in COMMENT_OR_LITERAL.finditer(joined):
+        if token[0].startswith('"') and (found := DESTRUCTIVE_ADVICE.search(token[0])):
+            yield f'a message says "{found[0]}"; advise keeping it, or moving it aside'
+
+
 def call_graph(sources):
     """Returns {file: {other file: a function of it that the first calls or refers to}}."""
     exported, names = {}, {}
@@ -185,6 +198,7 @@ def check(files, cmake):
     for path, text in files.items():
         if path.startswith(PRODUCT):
             yield from (f"{path}: {e}" for e in check_messages(path, stripped.get(path, text)))
+            yield from (f"{path}: {error}" for error in check_advice(text))
     for path, code in stripped.items():
         errors = list(check_style(files[path], code))
         if path.startswith(PRODUCT):
