@@ -118,8 +118,8 @@ static int check_databases(struct restore *r, struct buf *stale, size_t *others)
             const struct target *target = &r->targets[i];
 
             if (slice_equal_str(name, target->name))
-                return tg_fail(r->session.msg, TG_EXISTS,
-                               "database %s exists; drop or rename it, or %s", target->name,
+                return tg_fail(r->session.msg, TG_EXISTS, "database %s exists; rename it, or %s",
+                               target->name,
                                is_of_cluster(r) ? "restore single databases with --only"
                                                 : "give another name with --db");
             is_stale = is_stale || is_staging_of(target, name);

@@ -68,7 +68,8 @@ int backup_users_check(struct backup_session *s, const struct json_value *snapsh
         if (existing != NULL && !is_requester(s->data, user) && !is_part_of(existing, user))
             return tg_fail(s->msg, TG_EXISTS,
                            "user %s exists, with another password or other grants than in the "
-                           "backup; drop that user, or restore into a new cluster",
+                           "backup; restore into a new cluster, or drop that user, which loses its "
+                           "present password and grants",
                            backup_text(user, "name"));
     }
     return 0;

@@ -191,7 +191,7 @@ int raft_reject_check(const struct raft_stored_log *log, const struct rejected_e
     if (successor != 0)
         return tg_fail(msg, TG_REFUSED,
                        "a leader applied it before proposing entry %" PRIu64
-                       "; if only this coordinator fails, replace it",
+                       "; if the other coordinators run and have a leader, replace this one",
                        successor);
     return check_replay(log, marks, mark.index, msg);
 }

@@ -391,8 +391,8 @@ bool coordinator_core_voters_have_space(void *data, bool local_has_space, struct
     if (without > 0)
         tg_fail(why, TG_NOSPACE,
                 "disk full: no space left on %s; a majority of the coordinators must be running "
-                "and have disk_reserve_bytes free; add disk space or delete files there, or drop "
-                "and purge tables if a participant shares the disk",
+                "and have disk_reserve_bytes free; add disk space, but delete no file of a data "
+                "directory; see docs/operate/runbook.md#disk-full",
                 names);
     return without == 0 || with_space * 2 > voters;
 }

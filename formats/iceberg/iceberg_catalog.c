@@ -328,7 +328,8 @@ int iceberg_rest_update(json ours, json theirs, struct buf *request, struct tg_e
 
     if (!slice_equal(text_of(ours, "table-uuid"), text_of(theirs, "table-uuid")))
         return tg_fail(msg, TG_CONFLICT,
-                       "it has another table of that name; drop that, or set 'catalog.table'");
+                       "it has another table of that name; set 'catalog.table', or if nobody needs "
+                       "that table, drop it without purging its files");
     int err = check_contents(ours, theirs, is_current, msg);
     if (err != 0 || (err = check_order(ours, number, msg)) != 0 || (is_current && updated != 0))
         return err;
@@ -424,7 +425,8 @@ int iceberg_glue_update(json ours, json theirs, const char *name, struct buf *re
     if (theirs != NULL && (their_number == 0 || text_of(theirs, "VersionId").len == 0))
         return tg_fail(msg, TG_CONFLICT,
                        "it has another table of that name, or another program has written the "
-                       "table; drop it without purging its files, or set 'catalog.table'");
+                       "table; set 'catalog.table', or drop it without purging its files, which "
+                       "loses what others have committed to it");
     if (theirs != NULL && their_number >= number)
         return check_order(ours, their_number, msg);
     if (theirs != NULL)

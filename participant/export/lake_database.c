@@ -116,7 +116,7 @@ int lake_database_folder(const struct object_store_options *options, table_id ta
     if (err == 0 && (len == 0 || len >= EXPORT_FOLDER_BYTES || found[len] != '\0'))
         err = tg_fail(msg, TG_CORRUPT,
                       "\"%s/%s\" does not name a folder for table %s; restore the file, or export "
-                      "to a new location",
+                      "to a new location, which will lack dropped partitions",
                       object_store_url(store), file, name);
     if (err == 0) {
         memcpy(folder, found, len + 1);

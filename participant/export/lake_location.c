@@ -147,7 +147,7 @@ int lake_location_damaged(const struct lake_location *l, struct iceberg_object o
     iceberg_object_name(object, kind, name);
     return tg_fail(msg, TG_CORRUPT,
                    "\"%s/%s\" has changed since it was exported; restore the file, or export to a "
-                   "new location",
+                   "new location, which will lack dropped partitions",
                    object_store_url(l->store), name);
 }
 
@@ -189,9 +189,12 @@ static int read_state(struct lake_location *l, uint64_t number, struct buf *byte
         err = TG_CORRUPT;
     if (err == 0)
         return 0;
-    return tg_fail(msg, err, "could not read \"%s/%s\": %s%s", object_store_url(l->store), name,
-                   tg_strerror(err),
-                   err == TG_CORRUPT ? "; restore the file, or export to a new location" : "");
+    return tg_fail(
+        msg, err, "could not read \"%s/%s\": %s%s", object_store_url(l->store), name,
+        tg_strerror(err),
+        err == TG_CORRUPT
+            ? "; restore the file, or export to a new location, which will lack dropped partitions"
+            : "");
 }
 
 int lake_location_check_newest(struct lake_location *l, uint64_t number, struct tg_errmsg *msg)
@@ -297,7 +300,7 @@ int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *m
     if (err == TG_TOO_LARGE || bytes.len > ICEBERG_METADATA_BYTES_MAX)
         err = tg_fail(msg, TG_TOO_LARGE,
                       "the Iceberg table at \"%s\" would have too many files or snapshots; raise "
-                      "file_rows, lower keep_seconds, or drop savepoints",
+                      "file_rows, or give up old snapshots: lower keep_seconds, or drop savepoints",
                       object_store_url(l->store));
     if (err == 0)
         err = bytes.err != 0 ? no_memory(msg) : create_metadata(l, buf_slice(&bytes), msg);
@@ -405,8 +408,8 @@ static int check_listed(struct lake_location *l, enum iceberg_kind kind, const s
         return err;
     return tg_fail(msg, TG_CORRUPT,
                    "\"%s\" lacks %" PRIu64 " of its %" PRIu64
-                   " %s; put them back, or stop the export and create it in an empty "
-                   "location",
+                   " %s; put them back, or stop the export and create it in an empty location, "
+                   "which will lack dropped partitions",
                    object_store_url(l->store), needed - listed, needed,
                    kind == ICEBERG_DATA ? "data files" : "manifests");
 }

@@ -94,8 +94,8 @@ static int decide_kept(const struct lake_work *w, struct iceberg_partition *p)
     if (step->skips_changes)
         return tg_fail(step->msg, TG_EXPIRED,
                        "a partition was dropped, but the changes after version %" PRIu64
-                       " are no longer available, so it may lack its last rows; export to a new "
-                       "location",
+                       " are no longer available, so it may lack its last rows; keep the exported "
+                       "files, and export to a new location",
                        step->contents->version);
     if (w->has_drop && partition_by_id(&changes->partitions, p->id) == NULL)
         return tg_fail(step->msg, TG_STALE, "a dropped partition is no longer known");
@@ -215,10 +215,11 @@ static int check_columns(struct lake_step *step, struct iceberg_partition *kept,
     if (cause == NULL)
         return 0;
     step->is_unexportable = true;
-    return tg_fail(step->msg, TG_UNSUPPORTED,
-                   "the change of column %s needs all files rewritten, but partition %s was "
-                   "dropped; undo the change, or export to a new location",
-                   cause, kept->name);
+    return tg_fail(
+        step->msg, TG_UNSUPPORTED,
+        "the change of column %s needs all files rewritten, but partition %s was "
+        "dropped; undo the change, or export to a new location, which will lack that partition",
+        cause, kept->name);
 }
 
 static int check_overlap(struct lake_step *step, const struct iceberg_partition *kept)

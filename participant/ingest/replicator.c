@@ -471,7 +471,7 @@ static void describe_replicas(const struct replicator *r, uint32_t bucket, bool 
     }
     const size_t len = strlen(out);
     snprintf(out + len, size - len, "%s",
-             any_full  ? "; add disk space, drop and purge a table, or delete old versions with "
+             any_full  ? "; add disk space, or permanently delete data with tidegate purge or "
                          "tidegate clean; if its disk has room, raise blocks_map_bytes and "
                          "meta_map_bytes"
              : len > 0 ? "; see tidegate status"

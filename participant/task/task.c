@@ -161,11 +161,11 @@ static int store_rejected(void *data, txn_id txn, struct tg_errmsg *msg)
                                          .expected_schema = task->order.rejected_schema}};
 
     if (batch->oversized.bytes != 0)
-        return tg_fail(
-            msg, TG_DATA_QUALITY,
-            "partition %d, offset %" PRId64
-            ": the message is bad, and too large for table %s; set the job's offset after it",
-            batch->oversized.partition, batch->oversized.offset, table->name);
+        return tg_fail(msg, TG_DATA_QUALITY,
+                       "partition %d, offset %" PRId64
+                       ": the message is bad, and too large for table %s; set the job's offset "
+                       "after it, which discards the message",
+                       batch->oversized.partition, batch->oversized.offset, table->name);
     if (task->rejected.len == 0 || task->rejected.err != 0)
         return task->rejected.err == 0
                    ? 0

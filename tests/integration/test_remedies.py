@@ -89,6 +89,17 @@ def test_single_node_is_told_to_keep_its_data(cluster, offset):
 
 
 @pytest.mark.long
+def test_corrupt_single_node_is_restored_from_its_backup(cluster, tmp_path):
+    c = start(cluster, 1)
+    cli(c, "backup", "create", "--all", str(tmp_path / "backup"))
+    flip_header_bit(c.participants[0], MAGIC_AT)
+    wait_output(c, "only from a backup", "status")
+    new = cluster(1, 1)
+    cli(new, "backup", "restore", "--all", str(tmp_path / "backup"))
+    assert new.scan("t") == [["1"]]
+
+
+@pytest.mark.long
 def test_corrupt_participant_is_replaced(cluster):
     c = start(cluster, 3)
     node, *others = c.participants
@@ -129,8 +140,8 @@ def test_only_copy_survives_a_mistaken_rejoin(cluster, participants):
 def test_drop_needs_a_running_copy(cluster):
     c = start(cluster, 3, replicas=2)
     first, second = holders(c)
-    first.kill()
     second.kill()
+    first.kill()
     wait_output(c, "no running participant has its tablet", "node", "drop", str(first.id))
     second.start()
     wait_output(c, "dropped", "node", "drop", str(first.id))
@@ -140,12 +151,15 @@ def test_drop_needs_a_running_copy(cluster):
 @pytest.mark.long
 @pytest.mark.parametrize("replicas", [1, 2])
 def test_hosts_with_the_last_copies_are_given_up(cluster, replicas):
-    c = start(cluster, 4, replicas=replicas)
+    c = start(cluster, 3, replicas=replicas)
     lost = holders(c)
     for node in lost:
         node.kill()
     wait_output(c, "runbook.md#lost-data", "node", "drop", str(lost[0].id))
-    print(cli(c, "declare-lost", "d", "t", status=None))
-    print(cli(c, "declare-lost", "d", "t", "--force", status=None))
-    print(cli(c, "node", "drop", str(lost[0].id), status=None))
-    assert 0
+    assert "replace its participant first" in cli(c, "declare-lost", "d", "t", status=1)
+    for node in lost:
+        move_aside(node)
+        c.tool("restart", node.name, "--rejoin")
+    wait_output(c, "loads can resume", "declare-lost", "d", "t")
+    c.load_eventually("t", b"2\n", {"label": "after"})
+    assert c.scan("t") == [["2"]]

@@ -232,21 +232,24 @@ int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct
     case RAFT_DIR_COMPLETE:
         return 0;
     case RAFT_DIR_LOST:
-        return tg_fail(msg, TG_REFUSED,
-                       "Raft log is lost: \"%s\" has a vote or term (%lu) but no log; drop this "
-                       "coordinator and add it under a new id",
-                       path, (unsigned long)dir.term);
+        return tg_fail(
+            msg, TG_REFUSED,
+            "Raft log is lost: \"%s\" has a vote or term (%lu) but no log; keep the directory; if "
+            "the other coordinators have a leader, drop this coordinator and add it under a new "
+            "id; a single coordinator needs a backup; see docs/operate/runbook.md",
+            path, (unsigned long)dir.term);
     case RAFT_DIR_PARTIAL:
     case RAFT_DIR_EMPTY:
         break;
     }
     if (!may_bootstrap)
-        return tg_fail(
-            msg, TG_REFUSED,
-            "\"%s\" holds no log; if the log was lost, drop this coordinator and add it under a "
-            "new id, or if a majority lost theirs, use --recover-alone on a survivor; only to form "
-            "a new, empty cluster, start all coordinators with `bootstrap`",
-            path);
+        return tg_fail(msg, TG_REFUSED,
+                       "\"%s\" holds no log; check its mount; if the log was lost, drop this "
+                       "coordinator and add it under a "
+                       "new id, or if a majority lost theirs, use --recover-alone on a survivor, "
+                       "which can lose acknowledged commits; only to form "
+                       "a new, empty cluster, start all coordinators with `bootstrap`",
+                       path);
     if (dir.kind == RAFT_DIR_PARTIAL) {
         log_warn("raft", "restarting interrupted bootstrap dir=%s", path);
         err = raft_dir_remove_metadata(path, msg);

@@ -712,8 +712,7 @@ static void write_set(const struct job_view *view, struct job_planner *planner)
         start_task(view, planner, order);
     else
         give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
-                "the list of the database's tables exceeds %d bytes; drop some, and create the "
-                "export again",
+                "the list of the database's tables exceeds %d bytes; export its tables one by one",
                 TASK_METADATA_BYTES_MAX);
     buf_close(&order.set);
 }

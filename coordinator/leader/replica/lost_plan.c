@@ -84,7 +84,7 @@ static int choose_survivor(const struct daemon *repairs, const struct tablet *ta
             return tg_fail(
                 msg, TG_REFUSED,
                 "participant %u is down and may have the missing versions of tablet %" PRIu64
-                "; start it, or use force",
+                "; start it, or use force, which discards those versions even if it returns",
                 node, tablet->id);
         if (report == NULL)
             return tg_fail(msg, TG_REFUSED,

@@ -55,7 +55,7 @@ PROBLEM(label_memory_full, OUTAGE, 0, "TidegateArchiveFailing",
     "runbook.md#archive-full-or-lost")
 PROBLEM(tables_unreadable, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables have no healthy replica on a running participant, so their reads and loads fail.",
-    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?verifying}Wait for those that are verifying, as after --recover-alone or --rejoin. {?}`tidegate node list` counts the replicas that await repair. {?incomplete}If all stay incomplete, follow the runbook. {?gone}Only if they are gone for good, give up their rows, which cannot be undone, and load those again from a backup or their source: `tidegate declare-lost {db} {table}`",
+    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?verifying}Wait for those that are verifying, as after --recover-alone or --rejoin. {?}`tidegate node list` counts the replicas that await repair. {?incomplete}If all stay incomplete, follow the runbook. {?gone}Only if they are gone for good, replace them as the runbook describes. Their rows must then come from a backup or their source. To give those rows up, which cannot be undone: `tidegate declare-lost {db} {table}`",
     "runbook.md#lost-data")
 PROBLEM(tables_without_quorum, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables lack a majority of healthy replicas with disk space, so their loads fail.",

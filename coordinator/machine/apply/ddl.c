@@ -32,7 +32,8 @@ int apply_create_db(struct state *state, const struct command_name *command,
     }
     if (HASH_CNT(hh_id, catalog->databases_by_id) >= DATABASES_MAX)
         return tg_fail(&result->msg, TG_LIMIT,
-                       "too many databases (limit %d); drop some and purge the recycle bin",
+                       "too many databases (limit %d); drop some and purge the recycle bin, which "
+                       "cannot be undone",
                        DATABASES_MAX);
     if (txn_check_state_growth(state, &result->msg) != 0)
         return TG_LIMIT;
@@ -158,8 +159,8 @@ static int check_table(const struct state *state, const struct command_create_ta
     }
     if (HASH_CNT(hh, state->catalog.tables) >= state_tables_max(state))
         return tg_fail(msg, TG_LIMIT,
-                       "too many tables in the cluster (limit %u); drop some and purge the recycle "
-                       "bin, or raise max_tablets",
+                       "too many tables in the cluster (limit %u); raise max_tablets, or drop some "
+                       "and purge the recycle bin, which cannot be undone",
                        state_tables_max(state));
     if (command->distribution_count == 0 && command->schema.key_model != KEY_DUPLICATE)
         return tg_fail(msg, TG_INVALID, "only a DUPLICATE table can be distributed randomly");

@@ -192,7 +192,9 @@ int export_check_location(const struct state *state, const struct job *job, stru
 static int check_holds(const struct table *table, struct tg_errmsg *msg)
 {
     if (table->retention.hold_count >= HOLDS_MAX)
-        return tg_fail(msg, TG_REFUSED, "table %s has too many holds (limit %d); drop one first",
+        return tg_fail(msg, TG_REFUSED,
+                       "table %s has too many holds (limit %d); drop one whose consumer no longer "
+                       "needs its versions",
                        table->name, HOLDS_MAX);
     return 0;
 }

@@ -274,13 +274,14 @@ int partitions_check_limits(const struct state *state, const struct table *table
         return tg_fail(
             msg, TG_LIMIT,
             "table %s would exceed %d partitions, %d tablets or %d bytes of partition values; use "
-            "wider partitions or fewer buckets, or drop, purge and clean old partitions",
+            "wider partitions or fewer buckets, or drop, purge and clean old partitions, which "
+            "cannot be undone",
             table->name, PARTITIONS_MAX, TABLE_TABLETS_MAX, PARTITIONS_BYTES_MAX);
     if (HASH_CNT(hh, state->catalog.tablets) + tablets > state_tablets_max(state))
         return tg_fail(msg, TG_LIMIT,
                        "too many tablets in the cluster (limit %u) to add %u to table %s; "
-                       "use fewer buckets, drop tables or partitions and purge the recycle bin, "
-                       "clean tables, or raise max_tablets",
+                       "use fewer buckets, or raise max_tablets; or drop tables or partitions, "
+                       "purge the recycle bin and clean tables, which cannot be undone",
                        state_tablets_max(state), tablets, table->name);
     return txn_check_state_size(state, msg);
 }

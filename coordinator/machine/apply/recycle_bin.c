@@ -306,7 +306,7 @@ static int check_partition_values(const struct recycle_entry *entry, struct tg_e
     if (overlap != NULL)
         err = tg_fail(msg, TG_EXISTS,
                       "could not recover partition '%s': its values overlap those of partition "
-                      "'%s'; drop that one first",
+                      "'%s'; copy the rows of that one elsewhere, and drop it first",
                       entry->name, map->list[overlap->partition].name);
     partition_index_close(&index);
     return err;

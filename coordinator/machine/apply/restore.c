@@ -45,7 +45,7 @@ static int check_precommitted(const struct state *state, const struct table *tab
     return tg_fail(msg, TG_REFUSED,
                    "could not restore table %s: transaction [%" PRIu64
                    "] has precommitted rows that do not fit the %s of version %" PRIu64
-                   "; commit or abort it, or use force",
+                   "; commit it first; an abort or force loses those rows",
                    table->name, txn->id, narrows ? "columns" : "partitions", parent);
 }
 
@@ -153,15 +153,16 @@ static int check_revived(const struct state *state, const struct table *table,
             return tg_fail(
                 msg, TG_REFUSED,
                 "could not restore table %s: earlier rows of partition '%s' would replace "
-                "those of its drop, which only export %s may still have; stop the export, or use "
-                "force",
+                "those of its drop, which only export %s may still have; stop the export to keep "
+                "them in its files, or use force to lose them",
                 table->name, p->name, keeper->name);
         if ((keeper != NULL || table_recycled_partition(table, p->id) != NULL) &&
             differs_from_drop(table, p, parent) && has_left_window(state, table, *p))
             return tg_fail(
                 msg, TG_REFUSED,
                 "could not restore table %s: dynamic partitioning would drop partition '%s' "
-                "again, without its later rows; lower dynamic_partition.start, or use force",
+                "again, without its later rows; lower dynamic_partition.start, or use force to "
+                "lose those rows",
                 table->name, p->name);
     }
     return 0;
@@ -190,11 +191,13 @@ static int check_limits(const struct state *state, const struct table *table, ve
 
     if (table->retention.restore_count == RESTORES_MAX)
         return tg_fail(msg, TG_REFUSED,
-                       "table %s retains too many restores (limit %d); clean it first", table->name,
-                       RESTORES_MAX);
+                       "table %s retains too many restores (limit %d); clean it first, which "
+                       "deletes its old versions",
+                       table->name, RESTORES_MAX);
     if (hidden->count + hidden_loads_restored(hidden, parent) > HIDDEN_LOADS_MAX)
         return tg_fail(msg, TG_REFUSED,
-                       "table %s retains too many reverted loads (limit %d); clean it first",
+                       "table %s retains too many reverted loads (limit %d); clean it first, which "
+                       "deletes its old versions",
                        table->name, HIDDEN_LOADS_MAX);
     return txn_check_unpublished(state, table, msg);
 }
@@ -213,7 +216,7 @@ static int check_recycled(const struct table *table, version_t parent, struct tg
             return tg_fail(msg, TG_REFUSED,
                            "could not restore table %s: other loads were reverted at version "
                            "%" PRIu64 ", which could change the rows of partition '%s' in the "
-                           "recycle bin; recover or purge that first",
+                           "recycle bin; recover that first, or purge it, which cannot be undone",
                            table->name, parent, partition->name);
     }
     return 0;

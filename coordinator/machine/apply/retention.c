@@ -67,12 +67,13 @@ int apply_savepoint_create(struct state *state, const struct command_keep *comma
     if (existing != NULL)
         return tg_fail(&result->msg, TG_EXISTS,
                        "savepoint \"%s\" of table %s already exists, at version %" PRIu64
-                       "; drop it or choose another name",
+                       "; choose another name, or drop it, which lets that version expire",
                        command->name, table->name, existing->version);
     if (retention->savepoint_count == SAVEPOINTS_MAX)
-        return tg_fail(&result->msg, TG_REFUSED,
-                       "table %s has too many savepoints (limit %d); drop one first", table->name,
-                       SAVEPOINTS_MAX);
+        return tg_fail(
+            &result->msg, TG_REFUSED,
+            "table %s has too many savepoints (limit %d); drop one, which lets its version expire",
+            table->name, SAVEPOINTS_MAX);
     if (txn_check_state_growth(state, &result->msg) != 0)
         return TG_LIMIT;
     version_t version = command->has_version ? command->version : table->visible;
@@ -133,8 +134,9 @@ int apply_hold_set(struct state *state, const struct command_keep *command,
         hold = *existing;
     else if (retention->hold_count >= HOLDS_MAX)
         return tg_fail(&result->msg, TG_REFUSED,
-                       "table %s has too many holds (limit %d); drop one first", table->name,
-                       HOLDS_MAX);
+                       "table %s has too many holds (limit %d); drop one whose consumer no longer "
+                       "needs its versions",
+                       table->name, HOLDS_MAX);
     else if (retention->hold_count >= HOLDS_WHEN_FULL &&
              txn_check_state_growth(state, &result->msg) != 0)
         return TG_LIMIT;

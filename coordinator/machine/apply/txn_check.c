@@ -135,8 +135,9 @@ int txn_check_state_size(const struct state *state, struct tg_errmsg *msg)
 {
     if (state->limits.state_full)
         return tg_fail(msg, TG_LIMIT,
-                       "the cluster's metadata has reached state_memory_max; drop tables and purge "
-                       "the recycle bin, shorten the retention of tables, or raise the limit");
+                       "the cluster's metadata has reached state_memory_max; raise the limit; or "
+                       "drop tables and purge the recycle bin, or shorten the retention of tables, "
+                       "which deletes data permanently");
     return 0;
 }
 
@@ -333,7 +334,8 @@ int txn_check_tablet_count(const struct state *state, const struct txn *txn, str
     }
     if (total > TXN_TABLETS_MAX)
         return tg_fail(msg, TG_LIMIT,
-                       "transaction [%" PRIu64 "] writes %u tablets (limit %d); abort and split it",
+                       "transaction [%" PRIu64 "] writes %u tablets (limit %d); abort it, and load "
+                       "its rows again in several transactions",
                        txn->id, total, TXN_TABLETS_MAX);
     return 0;
 }

@@ -32,7 +32,8 @@ int apply_set_view(struct state *state, const struct command_view *command,
     if (old == NULL && views_count(&state->catalog) >= VIEWS_MAX)
         return tg_fail(
             &result->msg, TG_LIMIT,
-            "too many views in the cluster (limit %d); drop some and purge the recycle bin",
+            "too many views in the cluster (limit %d); drop some and purge the recycle bin, which "
+            "cannot be undone",
             VIEWS_MAX);
     if ((err = txn_check_state_size(state, &result->msg)) != 0)
         return err;

@@ -42,15 +42,15 @@ bool dependents_next(const struct state *state, const struct table *table, struc
 int dependent_refuse(const struct state *state, const struct dependent *d, const char *failure,
                      bool has_force, struct tg_errmsg *msg)
 {
-    const char *or_force = has_force ? ", or add FORCE" : "";
-
     if (d->job != NULL)
         return tg_fail(msg, TG_REFUSED, "%s: job %s %s it; stop the job first%s", failure,
-                       d->job->name, d->kind == DEPENDENT_EXPORT ? "exports" : "loads", or_force);
+                       d->job->name, d->kind == DEPENDENT_EXPORT ? "exports" : "loads",
+                       has_force ? ", or add FORCE" : "");
     const bool shows_label = txn_allows(state, d->txn, state->acting_user, PRIV_ALL);
     return tg_fail(msg, TG_REFUSED,
-                   "%s: transaction [%" PRIu64 "]%s%s has precommitted rows in it; commit or abort "
-                   "the transaction%s",
+                   "%s: transaction [%" PRIu64
+                   "]%s%s has precommitted rows in it; commit the transaction first; its rows can "
+                   "be lost if you abort it%s",
                    failure, d->txn->id, shows_label ? " with label " : "",
-                   shows_label ? d->txn->label : "", or_force);
+                   shows_label ? d->txn->label : "", has_force ? " or add FORCE" : "");
 }

@@ -95,7 +95,8 @@ const char *recycle_kind_name(enum recycle_kind kind)
 
 const char *recycle_hint(const struct table *table)
 {
-    return table->in_recycle_bin ? " (in the recycle bin; purge it if it is not needed)" : "";
+    return table->in_recycle_bin ? " (in the recycle bin; purge it if it will never be needed)"
+                                 : "";
 }
 
 struct recycled recycled_describe(const struct state *state, db_id db, const char *table,

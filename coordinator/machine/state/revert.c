@@ -258,7 +258,9 @@ static int check_room(const struct table *table, version_t target, struct tg_err
     const version_t load = revert_load(table, target);
 
     if (retention->revert_count == REVERTS_MAX)
-        return tg_fail(msg, TG_REFUSED, "it retains too many reverts (limit %d); clean it first",
+        return tg_fail(msg, TG_REFUSED,
+                       "it retains too many reverts (limit %d); clean it first, which deletes its "
+                       "old versions",
                        REVERTS_MAX);
     if (load != 0 && retention->hidden.count >= HIDDEN_BY_REVERTS_MAX &&
         !hidden_loads_has(&retention->hidden, load, table->committed))
@@ -266,7 +268,7 @@ static int check_room(const struct table *table, version_t target, struct tg_err
             msg, TG_REFUSED,
             "it still stores too many reverted loads (limit %d); rewrite it with "
             "`tidegate recluster --buckets %u`, and clean it; also drop older savepoints "
-            "and purge its dropped partitions",
+            "and purge its dropped partitions; its history is then lost",
             HIDDEN_BY_REVERTS_MAX, table->default_buckets);
     return 0;
 }

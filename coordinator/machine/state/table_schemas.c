@@ -173,7 +173,7 @@ int table_check_schema_limits(const struct table *table, const struct schema *ne
     return tg_fail(
         msg, TG_REFUSED,
         "the retained versions of table %s would exceed %d columns, %d schemas or %d bytes "
-        "of schemas; clean the table or drop savepoints first",
+        "of schemas; clean the table or drop savepoints first, which deletes old versions",
         table->name, COLUMNS_MAX, PAST_SCHEMAS_MAX, HISTORY_BYTES_MAX);
 }
 

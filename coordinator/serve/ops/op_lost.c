@@ -47,6 +47,11 @@ static const struct table *find_table(const struct catalog *catalog,
     return db != NULL ? catalog_table(db, message->table) : NULL;
 }
 
+/* A replica counts as healthy while its participant is down, until a rejoin shows that it is gone. */
+#define IF_DISK_IS_LOST                                                        \
+    "; if that replica is on a lost disk, replace its participant first; see " \
+    "docs/operate/runbook.md#lost-data"
+
 /* Fills the reply with the tablets that have no healthy replica and the version each can keep. */
 static int find_lost(struct op_call *call, const struct msg_declare_lost *message,
                      struct tg_errmsg *msg)
@@ -76,9 +81,11 @@ static int find_lost(struct op_call *call, const struct msg_declare_lost *messag
         return err;
     if (message->tablet != 0)
         return tg_fail(msg, TG_REFUSED,
-                       "tablet %" PRIu64 " has a healthy replica or does not belong to table %s",
+                       "tablet %" PRIu64
+                       " has a healthy replica or does not belong to table %s" IF_DISK_IS_LOST,
                        message->tablet, table->name);
-    return tg_fail(msg, TG_REFUSED, "table %s has no lost data: every tablet has a healthy replica",
+    return tg_fail(msg, TG_REFUSED,
+                   "table %s has no lost data: every tablet has a healthy replica" IF_DISK_IS_LOST,
                    table->name);
 }
 

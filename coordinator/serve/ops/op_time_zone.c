@@ -138,7 +138,7 @@ static int check_cluster_zone(const struct state *state, const char *zone, struc
                 "other instants; %slet it keep its zone with ALTER TABLE ... "
                 "SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '%s')",
                 catalog_stored_database(&state->catalog, table->db)->name, table->name,
-                table->in_recycle_bin ? "PURGE it, or RECOVER it and " : "",
+                table->in_recycle_bin ? "PURGE it, which cannot be undone, or RECOVER it and " : "",
                 shown(state->time_zone));
     return 0;
 }

@@ -347,7 +347,7 @@ static int rebuild_bases(struct repair *r, version_t from)
         r->flushed > old->retention.horizon + BASES_MAX)
         return tg_fail(r->msg, TG_LIMIT,
                        "too many retained versions are missing from the changelog; "
-                       "clean the table");
+                       "clean the table, which deletes its old versions");
     while (err == 0 && from <= r->flushed) {
         version_t version = min_version(retention_next(&r->retention, from), r->flushed);
         uint32_t count = manifest_count_runs(old, version);

@@ -14,7 +14,9 @@
 #include "participant/task/kafka/kafka_fetch.h"
 #include "participant/task/kafka/kafka_probe.h"
 
-#define REPOSITION "set kafka_partitions and kafka_offsets with ALTER ROUTINE LOAD, then resume"
+#define REPOSITION                                                                                \
+    "set kafka_partitions and kafka_offsets with ALTER ROUTINE LOAD, then resume; messages that " \
+    "you skip are never loaded"
 
 enum {
     RESPONSE_MS = 30000, /* for a partition to deliver a message or report its end */
