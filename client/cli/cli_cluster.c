@@ -117,9 +117,8 @@ static void prune_deleted_nodes(struct cluster *cluster)
         if (cluster_dir_check_conf(cluster, node, NULL) == 0)
             continue;
         cluster_dir_conf_path(cluster, node, conf);
-        printf("Skipping %s: %s does not exist. Check that its disk is mounted. If it is lost for "
-               "good\n"
-               "and still a member, run this, after which its directory can never be used again:\n"
+        printf("Skipping %s: %s does not exist. Check that its disk is mounted.\n"
+               "If it is lost for good and still a member, drop it, which cannot be undone:\n"
                "tidegate %s drop %u\n",
                node->name, conf, node->is_coordinator ? "coordinator" : "node", node->id);
         cluster_dir_remove(cluster, node);

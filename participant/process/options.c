@@ -22,9 +22,8 @@ const struct config_option participant_option_table[] = {
          "Rack or availability zone of this node; the replicas of a tablet are spread over zones.",
          NULL),
     FLAG(rejoin, "false",
-         "Set for one start if the data directory was lost or restored from "
-         "an old copy. Missing rows are fetched from other participants; those that none has stay "
-         "lost.",
+         "Set for one start if the data directory was lost or restored from an old copy. Missing "
+         "rows are fetched from other participants; those that none has stay lost.",
          NULL),
     LOG_ROWS,
     BYTES(memory_bytes, 0, 1024 * GIB, "0",

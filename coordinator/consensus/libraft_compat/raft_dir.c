@@ -245,10 +245,9 @@ int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct
     if (!may_bootstrap)
         return tg_fail(msg, TG_REFUSED,
                        "\"%s\" holds no log; check its mount; if the log was lost, drop this "
-                       "coordinator and add it under a "
-                       "new id, or if a majority lost theirs, use --recover-alone on a survivor, "
-                       "which can lose acknowledged commits; only to form "
-                       "a new, empty cluster, start all coordinators with `bootstrap`",
+                       "coordinator and add it under a new id, or if a majority lost theirs, use "
+                       "--recover-alone on a survivor, which can lose acknowledged commits; only "
+                       "to form a new, empty cluster, start all coordinators with `bootstrap`",
                        path);
     if (dir.kind == RAFT_DIR_PARTIAL) {
         log_warn("raft", "restarting interrupted bootstrap dir=%s", path);

@@ -131,14 +131,12 @@ int replace_check_copies(const struct state *state, node_id node, bool is_empty,
             has_last_copy(tablet, copies_of(tablet, node, is_empty), node, health, now_ms) &&
             !others_have_all(state, tablet, node, running_slots(tablet, node, health, now_ms)))
             return tg_fail(msg, TG_CONFLICT,
-                           "no running participant has its tablet "
-                           "%" PRIu64 " of table %s%s",
+                           "no running participant has its tablet %" PRIu64 " of table %s%s",
                            tablet->id, tablet->table->name, recycle_hint(tablet->table));
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
         if (has_last_seal(state, txn, node, health, now_ms))
             return tg_fail(msg, TG_CONFLICT,
-                           "no running participant has its rows of "
-                           "transaction [%" PRIu64 "]",
+                           "no running participant has its rows of transaction [%" PRIu64 "]",
                            txn->id);
     return 0;
 }

@@ -42,11 +42,12 @@ static int check_precommitted(const struct state *state, const struct table *tab
     }
     if (txn == NULL)
         return 0;
-    return tg_fail(msg, TG_REFUSED,
-                   "could not restore table %s: transaction [%" PRIu64
-                   "] has precommitted rows that do not fit the %s of version %" PRIu64
-                   "; commit it first; an abort or force loses those rows",
-                   table->name, txn->id, narrows ? "columns" : "partitions", parent);
+    return tg_fail(
+        msg, TG_REFUSED,
+        "could not restore table %s: transaction [%" PRIu64
+        "] has precommitted rows that do not fit the %s of version %" PRIu64
+        "; commit it first, which keeps them in the table's history; an abort or force loses them",
+        table->name, txn->id, narrows ? "columns" : "partitions", parent);
 }
 
 /* The last version up to `limit` on which `version` builds. A restore builds on its parent. */
