@@ -19,12 +19,12 @@ enum {
     MAGIC_WORD_0_9 = 4,  /* the position of the magic number, in words of 32 bits */
     SEARCHED_WORDS = 16, /* leaves room for the page headers of later formats */
     DATA_VERSION_1_0 = 3,
-    PATCH_OF_1_0_PREVIEW = 90 /* the development branch of 1.0 called itself 0.9.90 */
+    FIRST_UNRELEASED_PATCH = 70 /* as in scripts/pins.txt; 1.0 was developed as 0.9.90 */
 };
 
 int lmdb_format_check_library(int major, int minor, int patch, struct tg_errmsg *msg)
 {
-    if (major == 0 && minor == 9 && patch < PATCH_OF_1_0_PREVIEW)
+    if (major == 0 && minor == 9 && patch < FIRST_UNRELEASED_PATCH)
         return 0;
     return tg_fail(msg, TG_UNSUPPORTED,
                    "this program has loaded LMDB %d.%d.%d, but Tidegate's files need a release of "
