@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A thread can crash anywhere: inside malloc, with the log's lock held, or with a full or corrupt
- * stack. The handler therefore takes no lock, allocates nothing and runs on a separate stack. In the
- * sandbox of tidegate-parquet, all its system calls except write and _exit fail.
+ * stack. The handler therefore allocates nothing, runs on a separate stack, and takes only the dynamic
+ * loader's lock, which is recursive. In the sandbox of tidegate-parquet, all its system calls except
+ * write and _exit fail.
  *
  * The invariant is that a process that has crashed ends, even if the report cannot be written. Only
  * the first thread that crashes reports, and a timer limits how long it may take. */
@@ -105,13 +106,12 @@ static void log_frames(void)
     char text[LOG_LINE_BYTES] = "";
 
     for (size_t i = 0, len = 0; i < frame_count && len < sizeof text; i++) {
-        struct dl_find_object object;
+        struct link_map *map;
         const char *file = "?";
         uintptr_t address = frames[i];
 
-        if (_dl_find_object((void *)address, &object) == 0) { /* dladdr() would take a lock */
-            const struct link_map *map = object.dlfo_link_map;
-
+        /* _dl_find_object() would avoid the loader's lock, but needs glibc 2.35. */
+        if (dladdr1((void *)address, &(Dl_info){0}, (void **)&map, RTLD_DL_LINKMAP) != 0) {
             file = map->l_name[0] != '\0' ? basename(map->l_name) : program_name;
             address -= map->l_addr;
         }

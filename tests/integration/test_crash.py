@@ -78,9 +78,6 @@ def test_version_names_the_commit_and_the_libraries():
     assert re.search(r"\nLMDB \d+\.\d+\.\d+\nlibrdkafka \d+\.\d+", libraries)
 
 
-@pytest.mark.skipif(
-    not (tide.SOURCE / ".git").exists() or not shutil.which("git"), reason="needs git and a clone"
-)
 def test_build_finds_the_commit(tmp_path):
     generated = tmp_path / "version.c"
     environment = {"PATH": os.environ["PATH"]}
@@ -95,8 +92,11 @@ def test_build_finds_the_commit(tmp_path):
         output(shutil.which("cmake"), *flags, "-P", script, env=environment | env)
         return re.search(r"\(commit (.*)\)", generated.read_text())[1]
 
-    for folder in (tmp_path, tmp_path / "copy"):
-        shutil.copytree(tide.SOURCE / "cmake", folder / "cmake")
+    # If this source tree is itself from an archive, git has replaced the script's placeholder.
+    text = re.sub("[0-9a-f]{40}", "$Format:%H$", (tide.SOURCE / "cmake/Version.cmake").read_text())
+    for folder in (tmp_path / "cmake", tmp_path / "copy/cmake"):
+        folder.mkdir(parents=True)
+        (folder / "Version.cmake").write_text(text)
     shutil.copy(tide.SOURCE / ".gitattributes", tmp_path)
     git("init", "--quiet")
     git("add", ".")

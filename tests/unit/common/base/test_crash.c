@@ -70,12 +70,6 @@ static void expect_report(void (*body)(void), int number, unsigned frames)
     assert_int_equal(WTERMSIG(status), number);
 }
 
-static void skip_if_sanitized(void)
-{
-    if (sanitizer_heap_size != NULL)
-        skip();
-}
-
 static void fault(void)
 {
     static int *volatile nowhere = (int *)8;
@@ -144,7 +138,6 @@ static void overflow_c11_thread_with_blocked_signals(void)
 static void test_stack_overflow_on_any_thread(void **state)
 {
     (void)state;
-    skip_if_sanitized();
     expect_report(overflow_main_thread, SIGSEGV, 64);
     expect_report(overflow_posix_thread, SIGSEGV, 64);
     expect_report(overflow_c11_thread_with_blocked_signals, SIGSEGV, 64);
@@ -214,7 +207,6 @@ static void abort_in_malloc_in_logger(void)
 static void test_crash_with_locks_held(void **state)
 {
     (void)state;
-    skip_if_sanitized();
     expect_report(abort_in_malloc_in_logger, SIGABRT, 3);
 }
 
@@ -234,7 +226,6 @@ static void fault_with_bad_return_address(void)
 static void test_bad_addresses_of_code(void **state)
 {
     (void)state;
-    skip_if_sanitized();
     expect_report(call_null, SIGSEGV, 3);
     expect_report(fault_with_bad_return_address, SIGSEGV, 1);
 }
@@ -254,7 +245,6 @@ static void abort_with_faulty_check(void)
 static void test_crash_in_the_handler_keeps_the_first_signal(void **state)
 {
     (void)state;
-    skip_if_sanitized(); /* TSan blocks all signals in a handler */
     expect_report(abort_with_faulty_check, SIGABRT, 3);
 }
 
@@ -274,7 +264,6 @@ static void abort_with_full_pipe(void)
 static void test_process_ends_if_its_log_blocks(void **state)
 {
     (void)state;
-    skip_if_sanitized(); /* TSan would defer the timer's signal */
     const int status = run(abort_with_full_pipe);
     assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
 }
@@ -284,8 +273,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_failed_check_has_its_callers),
         cmocka_unit_test(test_asan_reports_too),
-        cmocka_unit_test(test_stack_overflow_on_any_thread),
         cmocka_unit_test(test_simultaneous_crashes_give_one_whole_report),
+    };
+    /* A sanitizer replaces malloc, the creation of threads and the delivery of signals. */
+    const struct CMUnitTest unsanitized_tests[] = {
+        cmocka_unit_test(test_stack_overflow_on_any_thread),
         cmocka_unit_test(test_crash_with_locks_held),
         cmocka_unit_test(test_bad_addresses_of_code),
         cmocka_unit_test(test_crash_in_the_handler_keeps_the_first_signal),
@@ -293,5 +285,8 @@ int main(void)
     };
 
     sigaction(SIGSEGV, NULL, &initial_action);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    if (sanitizer_heap_size == NULL)
+        failed += cmocka_run_group_tests(unsanitized_tests, NULL, NULL);
+    return failed;
 }
