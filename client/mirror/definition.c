@@ -94,13 +94,14 @@ struct definition *definition_parse(const char *text)
         column->altered_by = (uint32_t)client_json_uint(entry, "altered_by");
         column->source_type = (uint32_t)client_json_uint(entry, "type");
         column->key = (uint32_t)client_json_uint(entry, "key");
-        column->is_nulled = column->key == 0 && client_json_uint(entry, "nulled") != 0;
+        column->is_nulled = client_json_uint(entry, "nulled") != 0;
         column->initial = column->is_nulled ? NULL : client_json_str(entry, "initial", NULL);
         column->type = choose_type(client_json_uint(entry, "base"),
                                    client_json_uint(entry, "modifier"), column->key != 0);
         column->labels = json_value_get(entry, "labels");
         column->labeled_by = client_json_str(entry, "labeled_by", "");
         d->label_count += count_labels(column);
+        d->has_nulled |= column->is_nulled;
         d->key_count += column->key != 0;
     }
     return d;
@@ -258,9 +259,12 @@ const char *definition_needs_copy(const struct definition *from, const struct de
                 return "it uses another enum";
             continue;
         }
+        if (old->is_nulled != c->is_nulled)
+            return c->is_nulled ? "a column is now left out; earlier versions of the table and of "
+                                  "its exports keep the values"
+                                : "a column is no longer left out";
         if (!print_alike(old->source_type, c->source_type) || old->type.kind != c->type.kind ||
-            old->is_nulled != c->is_nulled || old->key != c->key ||
-            (c->key != 0 && old->type.precision != c->type.precision))
+            old->key != c->key || (c->key != 0 && old->type.precision != c->type.precision))
             return "the type of a column has changed";
         /* Two new labels may have exchanged their names, which nothing would show. */
         if (strncmp(old->labeled_by, c->labeled_by, strlen(old->labeled_by)) != 0 ||

@@ -28,7 +28,8 @@ struct definition {
     const char *signature;  /* of everything whose change always needs a new copy */
     const char *partitions; /* "(oid file attached_by)" for each */
     bool is_partitioned;
-    uint32_t file; /* relfilenode */
+    bool has_nulled; /* a column of --as-null */
+    uint32_t file;   /* relfilenode */
     uint32_t last_number;
     size_t label_count; /* of all columns */
     uint32_t key_count, count;

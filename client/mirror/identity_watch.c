@@ -31,7 +31,7 @@ static const char UNIDENTIFIED[] =
 static void *watch(void *data)
 {
     struct identity_watch *w = data;
-    char none[] = "", *const settings[SETTING_COUNT] = {w->slot, none, none, none};
+    char *const settings[SETTING_COUNT] = {[SETTING_SLOT] = w->slot};
     struct source source = {0};
     struct tg_errmsg msg = {0};
 

@@ -5,6 +5,7 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "client/mirror/column_rules.h"
 #include "client/mirror/identity_watch.h"
 #include "client/mirror/mirror.h"
 #include "common/base/checksum.h"
@@ -23,6 +24,8 @@ struct command {
     struct identity_watch *identity_watch; /* outlasts the attempts */
     char *url;
     const char *settings[SETTING_COUNT], *location;
+    struct column_flags columns;
+    char *last_settings[SETTING_COUNT]; /* of the last attempt that has committed, or NULL */
     struct string_list properties;
     bool once, verify, drop;
     bool has_started; /* an attempt has reached both sides */
@@ -46,12 +49,13 @@ static bool is_slot_name(const char *name, size_t len_max)
     return name[strspn(name, SLOT_LETTERS)] == '\0' && strlen(name) <= len_max;
 }
 
-/* Flags override what the position table remembers. */
+/* --slot and --tables override what the position table remembers. If that table is dropped while the
+ * mirror runs, the last settings stay, since the defaults would copy what was left out. */
 static int choose_settings(const struct command *command, struct mirror *m)
 {
     const char *db = m->target.db, *named = command->settings[SETTING_SLOT];
     char slot[64];
-    const char *const defaults[SETTING_COUNT] = {slot, "*", "", ""};
+    const char *const defaults[SETTING_COUNT] = {slot, "*", "", "", ""};
 
     if (is_slot_name(db, 54))
         snprintf(slot, sizeof slot, "tidegate_%s", db);
@@ -63,10 +67,13 @@ static int choose_settings(const struct command *command, struct mirror *m)
             "database %s uses slot %s; omit --slot, or remove that slot with --drop first", db,
             m->settings[SETTING_SLOT]);
     for (int i = 0; i < SETTING_COUNT; i++) {
+        const char *fallback =
+            command->last_settings[i] != NULL ? command->last_settings[i] : defaults[i];
+
         if (command->settings[i] != NULL || m->settings[i] == NULL) {
             free(m->settings[i]);
             m->settings[i] =
-                tg_must_strdup(command->settings[i] != NULL ? command->settings[i] : defaults[i]);
+                tg_must_strdup(command->settings[i] != NULL ? command->settings[i] : fallback);
         }
     }
     return is_slot_name(m->settings[SETTING_SLOT], 63)
@@ -129,6 +136,9 @@ static int drop(struct mirror *m)
            slot);
     if (m->position.id == 0 || (err = position_take(m)) != 0)
         return err;
+    /* A later source may be a dump of this one, in which only the present names find the columns. */
+    if (column_rules_start(m, &(struct column_flags){0}) != 0)
+        log_warn("mirror", "could not look for renamed columns: %s", m->msg.text);
     m->source_id[0] = '\0';
     return position_commit(m);
 }
@@ -210,6 +220,8 @@ static int prepare_slot(struct command *command, struct mirror *m)
     if ((err = position_commit(m)) != 0)
         return err;
     command->has_started = command->has_written = true;
+    command->columns.as_is = NULL; /* saved; by the next attempt its names may mean other columns */
+    column_rules_log(m);
     if (m->lsn != 0 || (err = drop_slot(m)) != 0 ||
         (!is_published &&
          (err = source_query(
@@ -284,7 +296,11 @@ static int attempt(struct command *command, struct mirror *m)
         PQntuples(m->catalog.result) > 0)
         return tg_fail(&m->msg, TG_INVALID, "the source has no table '%s'; check --tables",
                        source_text(&m->catalog, 0));
-    if (err != 0 || (err = source_check(&m->catalog)) != 0 || (err = position_take(m)) != 0 ||
+    if (err != 0 || (err = column_rules_start(m, &command->columns)) != 0 ||
+        (err = source_check(&m->catalog)) != 0)
+        return err;
+    /* The rules are read again, since another mirror may have extended them before it made way. */
+    if ((err = position_take(m)) != 0 || (err = column_rules_start(m, &command->columns)) != 0 ||
         (err = prepare_slot(command, m)) != 0)
         return err;
     if (command->verify)
@@ -323,6 +339,10 @@ static int run(struct command *command)
         const struct tg_errmsg msg = m->msg;
         if (m->has_progressed)
             failures = refusals = 0;
+        for (int i = 0; command->has_written && i < SETTING_COUNT; i++) {
+            free(command->last_settings[i]);
+            command->last_settings[i] = tg_must_strdup(m->settings[i]);
+        }
         close_mirror(m);
         if (err == 0 || stopping)
             return err == 0 ? CLI_OK : stop_status;
@@ -373,10 +393,12 @@ int main(int argc, char **argv)
          "remove the slot and the publication, and exit"},
         {"tables", 0, CLI_TEXT, &command.settings[SETTING_TABLES], 0, "LIST",
          "comma-separated TABLE, SCHEMA.TABLE or SCHEMA.* (default *)"},
-        {"as-text", 0, CLI_ANY_TEXT, &command.settings[SETTING_AS_TEXT], 0, "LIST",
-         "store each TABLE.COLUMN as text"},
-        {"as-null", 0, CLI_ANY_TEXT, &command.settings[SETTING_AS_NULL], 0, "LIST",
-         "store NULL in each TABLE.COLUMN"},
+        {"as-text", 0, CLI_ANY_TEXT, &command.columns.as_text, 0, "LIST",
+         "store each [SCHEMA.]TABLE.COLUMN as text"},
+        {"as-null", 0, CLI_ANY_TEXT, &command.columns.as_null, 0, "LIST",
+         "store NULL in each [SCHEMA.]TABLE.COLUMN"},
+        {"as-is", 0, CLI_TEXT, &command.columns.as_is, 0, "LIST",
+         "with --once: undo those two flags, and copy each column"},
         {"slot", 0, CLI_TEXT, &command.settings[SETTING_SLOT], 0, "NAME",
          "name of the slot and the publication (default tidegate_DB)"},
         {"export", 0, CLI_TEXT, &command.location, 0, "LOCATION",
@@ -387,7 +409,8 @@ int main(int argc, char **argv)
         "tidegate mirror [FLAGS] SOURCE DB",
         "Copies a PostgreSQL database into DB, and follows its changes until it is stopped.\n\n"
         "SOURCE is a URL such as postgres://app@db.example.com/shop. Its password comes from\n"
-        "~/.pgpass or PGPASSWORD. DB remembers --tables, --as-text, --as-null and --slot.",
+        "~/.pgpass or PGPASSWORD. DB remembers --tables, --as-text, --as-null and --slot.\n"
+        "--as-text and --as-null add to the remembered columns, and follow their renames.",
         flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
 
@@ -402,6 +425,9 @@ int main(int argc, char **argv)
         return cli_usage_error(
             &usage,
             "expected a source, a database, and at most one of --once, --verify and --drop");
+    if (command.columns.as_is != NULL && !command.once)
+        return cli_usage_error(&usage, "--as-is needs --once, so that no restart applies it to "
+                                       "another column that has taken the name");
     for (size_t i = 0; i < command.properties.count; i++)
         if (command.location == NULL || strchr(command.properties.items[i], '=') == NULL)
             return cli_usage_error(&usage, "--property needs NAME=VALUE and --export");
@@ -432,6 +458,8 @@ int main(int argc, char **argv)
     client_close(command.client);
     client_close(command.reader);
     free(command.url);
+    for (int i = 0; i < SETTING_COUNT; i++)
+        free(command.last_settings[i]);
     for (size_t i = 0; i < command.properties.count; i++)
         free(properties[i]);
     return rc;

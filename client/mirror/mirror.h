@@ -88,7 +88,9 @@ struct mirror {
 
     char catalog_hash[48];
     uint64_t catalog_lsn; /* after all DDL that it has seen; 0 until it is needed */
-    bool is_reconciling;  /* so new tables may be missing */
+    bool
+        has_new_rules; /* for columns, so the tables must be compared even if the hash is the same */
+    bool is_reconciling; /* so new tables may be missing */
     uint64_t saved_ms, reported_ms;
     bool has_progressed;
     FILE *spill;
@@ -119,7 +121,7 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
 unsigned position_count(const struct mirror *m, enum table_state state);
 void position_clear_changes(struct mirror_table *table);
 void position_clear(struct mirror *m);
-/* Reads the position table, if it exists. Sets only the settings that are NULL. */
+/* Reads the position table, if it exists. Keeps the slot and the tables of m->settings if they are set. */
 int position_read(struct mirror *m);
 /* Creates the table or reads it again, and aborts the transaction that a predecessor has left open. */
 int position_take(struct mirror *m);

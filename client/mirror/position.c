@@ -46,7 +46,9 @@ void position_clear_changes(struct mirror_table *table)
 
 void position_mark(struct mirror_table *table, enum table_state state, const char *reason)
 {
-    if (state == TABLE_COPYING && mirror_table_follows(table))
+    const bool is_being_dropped = table->is_leaving && table->next_name[0] == '\0';
+
+    if (state == TABLE_COPYING && mirror_table_follows(table) && !is_being_dropped)
         log_warn("mirror", "table %s needs a new copy: %s", table->name, reason);
     table->state = state;
     table->is_unsaved = true;
@@ -102,9 +104,14 @@ static void read_settings(struct mirror *m, const char *text)
     m->stamp = client_json_uint(root, "stamp");
     m->last.lsn = client_json_uint(root, "commit_lsn");
     m->last.us = client_json_uint(root, "commit_us");
-    for (int i = 0; i < SETTING_COUNT; i++)
-        if (m->settings[i] == NULL)
-            m->settings[i] = tg_must_strdup(client_json_str(root, source_setting_names[i], ""));
+    for (int i = 0; i < SETTING_COUNT; i++) {
+        const bool is_chosen = m->settings[i] != NULL && (i == SETTING_SLOT || i == SETTING_TABLES);
+
+        if (is_chosen)
+            continue;
+        free(m->settings[i]);
+        m->settings[i] = tg_must_strdup(client_json_str(root, source_setting_names[i], ""));
+    }
     json_doc_close(doc);
 }
 

@@ -8,6 +8,7 @@
  * DDL in Tidegate is not part of a transaction, so the table's mark is committed before it. */
 #include <sys/param.h>
 
+#include "client/mirror/column_rules.h"
 #include "client/mirror/mirror.h"
 #include "common/base/log.h"
 
@@ -16,11 +17,10 @@ static uint32_t listed_oid(const PGresult *list, int row)
     return (uint32_t)strtoul(PQgetvalue(list, row, LISTED_OID), NULL, 10);
 }
 
-/* Makes the publication have exactly the tables without an obstacle, which m->catalog has just listed. */
-static int publish(struct mirror *m)
+/* Makes the publication have exactly the listed tables that have no obstacle. */
+static int publish(struct mirror *m, const PGresult *list)
 {
     const char *name = m->settings[SETTING_SLOT];
-    const PGresult *list = m->catalog.result;
     struct buf wanted = BUF_INIT, added = BUF_INIT;
     int err = 0;
 
@@ -151,6 +151,9 @@ static int follow_name(struct mirror *m, struct mirror_table *table, const char 
     table->is_leaving = strcmp(table->name, name) != 0;
     if (table->is_leaving && !is_known) {
         snprintf(table->next_name, sizeof table->next_name, "%s", name);
+        /* Without the table's last definition, a left-out column could pass for another in the stream. */
+        if (name[0] == '\0' && mirror_table_follows(table) && table->definition->has_nulled)
+            position_mark(table, TABLE_COPYING, "it is being dropped");
         if (table->state == TABLE_CURRENT)
             position_mark(table, TABLE_ALTERING, "it is being renamed or dropped");
         err = set_altered_lsn(m, table);
@@ -282,18 +285,34 @@ static int compare_table(struct mirror *m, const PGresult *list, int row)
     return err;
 }
 
+/* Updates the column rules and lists the tables in one snapshot, so that the rules have seen every
+ * listed column. The caller frees *list. */
+static int list_tables(struct mirror *m, PGresult **list, bool *have_rules_changed)
+{
+    int err = source_query(&m->catalog, "BEGIN ISOLATION LEVEL REPEATABLE READ");
+
+    if (err != 0 || (err = column_rules_follow(m, have_rules_changed)) != 0 ||
+        (err = source_check(&m->catalog)) != 0)
+        return err;
+    *list = PQcopyResult(m->catalog.result, PG_COPYRES_TUPLES);
+    TG_CHECK_MEMORY(*list != NULL);
+    m->has_new_rules = false;
+    return source_query(&m->catalog, "COMMIT");
+}
+
 /* Names are freed before they are given to other tables. */
 static int compare_source(struct mirror *m)
 {
     struct mirror_table *table, *next;
-    int err = source_check(&m->catalog);
-    PGresult *list = PQcopyResult(m->catalog.result, PG_COPYRES_TUPLES);
+    PGresult *list = NULL;
+    bool have_rules_changed = false;
+    int err = list_tables(m, &list, &have_rules_changed);
     const uint64_t version = m->position.version;
 
     m->catalog_lsn = 0;
     m->is_reconciling = true;
     if (err == 0)
-        err = publish(m);
+        err = publish(m, list);
     for (int i = 0; err == 0 && i < PQntuples(list); i++)
         if ((table = position_find(m, listed_oid(list, i))) != NULL)
             table->is_listed = true;
@@ -311,7 +330,8 @@ static int compare_source(struct mirror *m)
         err = compare_table(m, list, i);
     PQclear(list);
     m->is_reconciling = false;
-    return err == 0 && m->position.version != version ? position_commit(m) : err;
+    return err == 0 && (m->position.version != version || have_rules_changed) ? position_commit(m)
+                                                                              : err;
 }
 
 /* Each write of the mirror adds one version, so any other write shows, even if it was concurrent. */
@@ -350,7 +370,7 @@ int reconcile_tables(struct mirror *m)
     snprintf(hash, sizeof hash, "%s", source_text(&m->catalog, 0));
     m->source_lsn = source_parse_lsn(source_text(&m->catalog, 2));
     m->retained_bytes = (uint64_t)MAX(0, strtoll(source_text(&m->catalog, 3), NULL, 10));
-    if (strcmp(hash, m->catalog_hash) != 0 || reconcile_is_due(m))
+    if (strcmp(hash, m->catalog_hash) != 0 || m->has_new_rules || reconcile_is_due(m))
         err = compare_source(m);
     memcpy(m->catalog_hash, hash, sizeof hash);
     return err != 0 ? err : compare_target(m);

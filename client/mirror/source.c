@@ -8,7 +8,7 @@
 
 #include "common/base/check.h"
 
-const char *const source_setting_names[] = {"slot", "tables", "as_text", "as_null"};
+const char *const source_setting_names[] = {"slot", "tables", "column_rules", "as_text", "as_null"};
 
 /* Overrides whatever the server, the database, the role or the URL say about the text of values, and
  * about timeouts. TCP's keepalives release the slot if this machine disappears. */
@@ -27,17 +27,8 @@ static const char SESSION[] =
     "  ('tcp_keepalives_count', '3') "
     ") AS wanted (name, value) USING (name) ";
 
-/* The selected tables. Oids below 16384 are the system's. */
-static const char SELECTED[] =
-    "SELECT c.*, format('%I.%I', nspname, relname) AS sql_name, spellings, "
-    "  CASE WHEN octet_length(long) <= 64 THEN long "
-    "    ELSE left(long, 12) || '_' || left(md5(long), 12) END AS name "
-    "FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, "
-    "  concat(nullif(nspname, 'public') || '__', relname) AS long, LATERAL "
-    "  (SELECT ARRAY[long, nspname || '.' || relname, nspname || '.*', '*'] AS spellings) s "
-    "WHERE relkind IN ('r', 'p') AND NOT relispartition AND relpersistence <> 't' "
-    "  AND c.oid >= 16384 AND spellings && string_to_array(current_setting('tidegate.tables'), "
-    "',') ";
+/* The selected tables. */
+static const char SELECTED[] = "SELECT * FROM (" SQL_TABLES ") c WHERE is_selected ";
 
 /* Their partitions at all levels, their columns, the labels of small enums, the base types of domains, and
  * the other user-defined types that each table uses. Renaming a label changes values without a message.
@@ -46,8 +37,12 @@ static const char PARTS[] =
     "part AS (SELECT pg_partition_root(c.oid)::oid AS root, c.*, i.xmin AS attached_by "
     "  FROM pg_class c JOIN pg_inherits i ON inhrelid = c.oid "
     "  WHERE relispartition AND relkind IN ('r', 'p', 'f')), "
-    "col AS NOT MATERIALIZED "
-    "  (SELECT xmin AS altered_by, *, attgenerated = '' OR attgenerated = 's' AND "
+    "rule AS (" SQL_COLUMN_RULES "), "
+    "as_text AS MATERIALIZED (SELECT unnest(covered) FROM rule WHERE flag = 'as_text'), "
+    "as_null AS MATERIALIZED (SELECT unnest(covered) FROM rule WHERE flag = 'as_null'), "
+    "suspect AS (SELECT unnest(suspects) AS id, column_names FROM rule), "
+    "col AS NOT MATERIALIZED (SELECT " SQL_COLUMN_ID " AS id, "
+    "    xmin AS altered_by, *, attgenerated = '' OR attgenerated = 's' AND "
     "    current_setting('server_version_num')::int >= 180000 AS is_sent "
     "  FROM pg_attribute WHERE attnum > 0 AND NOT attisdropped), "
     "enum AS (SELECT enumtypid, json_agg(enumlabel ORDER BY oid) AS labels, "
@@ -86,23 +81,33 @@ static const char DEFINITION[] =
     "      'altered_by', altered_by::text::int8, 'type', atttypid::int8, "
     "      'key', array_position(key, attnum), 'labels', labels, 'labeled_by', labeled_by, "
     "      'modifier', nullif(coalesce(modifier, atttypmod), -1), "
-    "      'base', CASE WHEN name || '.' || attname <> ALL (as_text) "
+    "      'base', CASE WHEN id NOT IN (TABLE as_text) "
     "        THEN coalesce(base, atttypid)::int8 END, "
-    "      'nulled', CASE WHEN name || '.' || attname = ANY (as_null) THEN 1 END, "
-    "      'initial', CASE WHEN t.relkind = 'r' THEN array_to_string(attmissingval, '') ELSE "
+    "      'nulled', CASE WHEN id IN (TABLE as_null) THEN 1 END, "
+    "      'initial', CASE WHEN id IN (TABLE as_null) THEN NULL "
+    "        WHEN t.relkind = 'r' THEN array_to_string(attmissingval, '') ELSE "
     "        (SELECT max(array_to_string(p.attmissingval, '')) FROM part JOIN col p "
     "          ON p.attrelid = part.oid AND p.attname = a.attname WHERE root = t.oid) END "
     "    ) ORDER BY attnum) FROM col a LEFT JOIN enum ON enumtypid = atttypid "
     "    LEFT JOIN domain ON type = atttypid AND base NOT IN (SELECT type FROM domain) "
     "    WHERE attrelid = t.oid AND is_sent))) ";
 
-/* The columns from LISTED_BYTES on. Publishing a table that has an obstacle would make the application's
- * updates fail, or would omit changes. */
-static const char CONDITIONS[] =
+/* LISTED_BYTES and LISTED_IS_PUBLISHED. */
+static const char STATE[] =
     "8192 * (greatest(t.relpages, 0) + "
     "  (SELECT coalesce(sum(greatest(relpages, 0)), 0) FROM part WHERE root = t.oid)), "
-    "member.oid IS NOT NULL, "
-    "CASE WHEN t.relpersistence = 'u' "
+    "member.oid IS NOT NULL ";
+
+/* Publishing a table that has an obstacle would expose values that were left out, make the
+ * application's updates fail, or omit changes. */
+static const char OBSTACLE[] =
+    "CASE WHEN lacked_columns IS NOT NULL THEN format('it replaces a table with a column that was "
+    "left out, and may have the values under another name; name any such column in --as-null, and "
+    "to copy all others, add --once --as-is %s', lacked_columns) "
+    "WHEN row_columns IS NOT NULL THEN format('it has whole rows of a table with a column that was "
+    "left out; to copy those values too, use --once --as-is %s; to store NULL instead of the rows, "
+    "add --as-null %1$s', row_columns) "
+    "WHEN t.relpersistence = 'u' "
     "  THEN format('it is unlogged; run ALTER TABLE %s SET LOGGED', sql_name) "
     "WHEN NOT EXISTS (SELECT FROM col WHERE attrelid = t.oid AND is_sent) "
     "  THEN 'it has no columns' "
@@ -127,7 +132,9 @@ static const char CONDITIONS[] =
     "  WHERE root = t.oid AND relkind <> 'p' AND (relkind = 'f' OR relpersistence = 'u' OR "
     "    relreplident <> 'f' AND NOT EXISTS (SELECT FROM pg_index i WHERE indrelid = p.oid "
     "      AND pg_partition_root(i.indexrelid) = k.indexrelid "
-    "      AND (i.indisreplident OR relreplident = 'd' AND i.indisprimary))) LIMIT 1) END, "
+    "      AND (i.indisreplident OR relreplident = 'd' AND i.indisprimary))) LIMIT 1) END ";
+
+static const char TABLE_COMMANDS[] =
     "concat_ws(chr(10), "
     "  CASE WHEN member.oid IS NULL AND NOT pg_has_role(t.relowner, 'USAGE') THEN format( "
     "    'ALTER TABLE %s OWNER TO %I; -- or: GRANT %s TO %2$I', sql_name, user, "
@@ -139,11 +146,16 @@ static const char CONDITIONS[] =
     "  CASE WHEN row_security_active(t.oid) "
     "    THEN format('ALTER ROLE %I BYPASSRLS; -- for %s', user, sql_name) END, "
     "  CASE WHEN prqual IS NOT NULL OR prattrs IS NOT NULL THEN format( "
-    "    'ALTER PUBLICATION %I DROP TABLE %s; -- it has a filter', pubname, sql_name) END), "
+    "    'ALTER PUBLICATION %I DROP TABLE %s; -- it has a filter', pubname, sql_name) END) ";
+
+/* LISTED_GENERATED and LISTED_NULLED_KEY. */
+static const char REFUSED_COLUMNS[] =
     "(SELECT string_agg(',' || name || '.' || attname, '' ORDER BY attnum) FROM col "
-    "  WHERE attrelid = t.oid AND NOT is_sent AND name || '.' || attname <> ALL (as_null)), "
+    "  WHERE attrelid = t.oid AND NOT is_sent AND id NOT IN (TABLE as_null)), "
     "(SELECT min(attname::text) FROM col "
-    "  WHERE attrelid = t.oid AND attnum = ANY (key) AND name || '.' || attname = ANY (as_null)) "
+    "  WHERE attrelid = t.oid AND attnum = ANY (key) AND id IN (TABLE as_null)) ";
+
+static const char FROM_TABLES[] =
     "FROM t LEFT JOIN pg_publication pub ON pubname = current_setting('tidegate.slot') "
     "  LEFT JOIN pg_publication_rel member ON prpubid = pub.oid AND prrelid = t.oid "
     "  LEFT JOIN pg_index k ON indrelid = t.oid AND indisvalid AND indimmediate "
@@ -153,11 +165,14 @@ static const char CONDITIONS[] =
     "    GROUP BY lower(attname) HAVING count(*) > 1 OR lower(attname) ~ "
     "'^__doris_|[\\x01-\\x1f\\x7f]' "
     "    ORDER BY 1 LIMIT 1) AS bad_name) names, "
-    "  string_to_array(current_setting('tidegate.as_text'), ',') AS as_text, "
-    "  string_to_array(current_setting('tidegate.as_null'), ',') AS as_null, "
+    "  LATERAL (SELECT string_agg(DISTINCT name || '.' || column_names[1], ',') AS lacked_columns "
+    "    FROM suspect WHERE id = t.oid::int8 << 16) lacked, "
+    "  LATERAL (SELECT string_agg(DISTINCT name || '.' || attname, ',') AS row_columns "
+    "    FROM suspect JOIN col USING (id) "
+    "    WHERE attrelid = t.oid AND id NOT IN (TABLE as_null)) holding, "
     "  LATERAL (SELECT string_agg(name || '.' || attname, ',' ORDER BY attnum) AS naming_columns "
     "    FROM col WHERE attrelid = t.oid AND atttypid IN (TABLE naming) "
-    "      AND name || '.' || attname <> ALL (as_null)) n "
+    "      AND id NOT IN (TABLE as_null)) n "
     "ORDER BY t.oid ";
 
 const char source_catalog_hash[] =
@@ -254,14 +269,19 @@ int source_open(struct source *source, const char *url, bool replicates,
         return tg_fail(msg, TG_INVALID,
                        "the source must be a primary server of PostgreSQL 15 or later");
     int err = source_query(source, "%s", SESSION);
-    for (int i = 0; err == 0 && i < SETTING_COUNT; i++) {
-        char *value = PQescapeLiteral(source->conn, settings[i], strlen(settings[i]));
+    for (int i = 0; err == 0 && i < SETTING_COUNT; i++)
+        if (settings[i] != NULL)
+            err = source_set(source, source_setting_names[i], settings[i]);
+    return err;
+}
 
-        err = value != NULL
-                  ? source_query(source, "SET tidegate.%s = %s", source_setting_names[i], value)
-                  : fail(source);
-        PQfreemem(value);
-    }
+int source_set(struct source *source, const char *name, const char *value)
+{
+    char *literal = PQescapeLiteral(source->conn, value, strlen(value));
+    const int err = literal != NULL ? source_query(source, "SET tidegate.%s = %s", name, literal)
+                                    : fail(source);
+
+    PQfreemem(literal);
     return err;
 }
 
@@ -304,8 +324,9 @@ int source_read_tables(struct source *source, uint32_t oid)
 {
     return source_query(source,
                         "WITH RECURSIVE t AS (%s AND (%u = 0 OR c.oid = '%u')), %s SELECT t.oid, "
-                        "name, sql_name, %s, %s",
-                        SELECTED, oid, oid, PARTS, DEFINITION, CONDITIONS);
+                        "name, sql_name, %s, %s, %s, %s, %s %s",
+                        SELECTED, oid, oid, PARTS, DEFINITION, STATE, OBSTACLE, TABLE_COMMANDS,
+                        REFUSED_COLUMNS, FROM_TABLES);
 }
 
 int source_find_unmatched(struct source *source)
@@ -347,10 +368,12 @@ static int check_table(const struct source *source, int row)
     const char *name = PQgetvalue(source->result, row, LISTED_NAME);
 
     if (!PQgetisnull(source->result, row, LISTED_NULLED_KEY))
-        return tg_fail(source->msg, TG_INVALID,
-                       "column %s.%s is in its table's key, which cannot be NULL; give --as-null a "
-                       "list without it",
-                       name, PQgetvalue(source->result, row, LISTED_NULLED_KEY));
+        return tg_fail(
+            source->msg, TG_INVALID,
+            "column %s.%s is in its table's key, which cannot be NULL; leave the table out with "
+            "--tables, which drops it in Tidegate, or to copy the column's values, remove it from "
+            "--as-null and, if it was left out before, name it in --once --as-is",
+            name, PQgetvalue(source->result, row, LISTED_NULLED_KEY));
     if (PQgetlength(source->result, row, LISTED_DEFINITION) > STRING_BYTES_MAX)
         return tg_fail(source->msg, TG_INVALID,
                        "the definition of table %s exceeds 1 MiB with its partitions, enum labels "
@@ -362,13 +385,11 @@ static int check_table(const struct source *source, int row)
 
 int source_check(struct source *source)
 {
-    int err = source_query(source, "%s, current_setting('tidegate.as_null')", SERVER_COMMANDS);
+    int err = source_query(source, "%s", SERVER_COMMANDS);
     const bool server_lacks = print_commands(source_text(source, 0));
     bool table_lacks = false;
     struct buf as_null = BUF_INIT;
 
-    buf_append_str(&as_null, source_text(source, 1));
-    const size_t given = as_null.len;
     if (err == 0)
         err = source_read_tables(source, 0);
     for (int i = 0; err == 0 && i < PQntuples(source->result); i++) {
@@ -385,13 +406,13 @@ int source_check(struct source *source)
                       "superuser in database %s%s",
                       PQdb(source->conn),
                       server_lacks ? "" : ", or select other tables with --tables");
-    if (err == 0 && as_null.len > given) {
-        fprintf(stderr, "--as-null '%s'\n", as_null.data + (given == 0));
+    if (err == 0 && as_null.len > 0) {
+        fprintf(stderr, "--as-null '%s'\n", as_null.data + 1);
         err =
             tg_fail(source->msg, TG_INVALID,
                     "PostgreSQL does not send the generated columns %.160s; add the flag above to "
                     "mirror their tables without them",
-                    as_null.data + given + 1);
+                    as_null.data + 1);
     }
     buf_close(&as_null);
     return err;

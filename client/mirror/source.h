@@ -12,9 +12,49 @@
 #define LSN_FORMAT     "%X/%X"
 #define LSN_PARTS(lsn) (unsigned)((lsn) >> 32), (unsigned)(lsn)
 
-/* The flags that the position table remembers. Queries see them as the settings tidegate.NAME. */
-enum { SETTING_SLOT, SETTING_TABLES, SETTING_AS_TEXT, SETTING_AS_NULL, SETTING_COUNT };
+/* What the position table remembers of the flags. Queries see the settings as tidegate.NAME. */
+enum {
+    SETTING_SLOT,
+    SETTING_TABLES,
+    SETTING_COLUMN_RULES, /* see SQL_COLUMN_RULES; "" if there have never been any */
+    /* The columns that the rules cover now. Release 0.3 reads and writes these lists, but no rules. */
+    SETTING_AS_TEXT,
+    SETTING_AS_NULL,
+    SETTING_COUNT
+};
 extern const char *const source_setting_names[SETTING_COUNT];
+
+/* The user's tables and partitions; oids below 16384 are the system's. `name` is the one in Tidegate,
+ * `full_names` may precede the name of a column in a flag, and `spellings` may appear in --tables. */
+#define SQL_TABLES                                                                              \
+    "SELECT c.*, format('%I.%I', nspname, relname) AS sql_name, name, spellings, "              \
+    "  ARRAY[name, long, nspname || '.' || relname] AS full_names, NOT relispartition AND "     \
+    "    spellings && string_to_array(current_setting('tidegate.tables'), ',') AS is_selected " \
+    "FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, "                             \
+    "  concat(nullif(nspname, 'public') || '__', relname) AS long, LATERAL "                    \
+    "  (SELECT ARRAY[long, nspname || '.' || relname, nspname || '.*', '*'] AS spellings, "     \
+    "    CASE WHEN octet_length(long) <= 64 THEN long "                                         \
+    "      ELSE left(long, 12) || '_' || left(md5(long), 12) END AS name) s "                   \
+    "WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND c.oid >= 16384 "
+
+/* The id of a row of pg_attribute. With the number 0, an id stands for the table. */
+#define SQL_COLUMN_ID "(attrelid::int8 << 16 | attnum)"
+
+/* The rules that column_rules.c maintains, one for each entry of --as-null and --as-text:
+ *   flag, entry   'as_null' or 'as_text', and the entry as the user wrote it
+ *   source        the database in which the ids are valid
+ *   covered       the ids of the columns to which the flag applies
+ *   present       their names now, as TABLE.COLUMN, without those in partitions
+ *   table_names, column_names   all names under which the mirror has seen them
+ *   suspects      the ids that hold back a table: its own if it has one of table_names but no covered
+ *                 column, and that of a column whose type contains a row with a covered column
+ *   exempt        the ids that --as-is has taken out of `covered` and `suspects`
+ *   unresolved    names that must match a column before the mirror starts */
+#define SQL_COLUMN_RULES                                                                           \
+    "SELECT * FROM jsonb_to_recordset(nullif(current_setting('tidegate.column_rules'), "           \
+    "'')::jsonb) "                                                                                 \
+    "AS (flag text, entry text, source text, covered int8[], present text[], table_names text[], " \
+    "  column_names text[], suspects int8[], exempt int8[], unresolved text[]) "
 
 struct source {
     PGconn *conn;
@@ -23,10 +63,12 @@ struct source {
     struct tg_errmsg *msg;
 };
 
-/* The caller closes it, also after an error. */
+/* Connects, and sets the settings that are not NULL. The caller closes it, also after an error. */
 int source_open(struct source *source, const char *url, bool replicates,
                 char *const settings[SETTING_COUNT], struct tg_errmsg *msg);
 void source_close(struct source *source);
+/* Sets tidegate.NAME for the session. */
+int source_set(struct source *source, const char *name, const char *value);
 int source_query(struct source *source, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* A column of the result's first row; "" for NULL or if there is no row. */

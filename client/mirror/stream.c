@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "client/mirror/column_rules.h"
 #include "client/mirror/mirror.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
@@ -38,19 +39,33 @@ static struct mirror_table *find_following(const struct mirror *m, uint32_t oid)
     return table != NULL && mirror_table_follows(table) ? table : NULL;
 }
 
+/* Tells the column rules of a partition that the present change belongs to. The catalog does not show
+ * one that was added and detached between two looks at it. */
+static int notice_partition(struct mirror *m, uint32_t announced)
+{
+    const struct mirror_table *table = position_find(m, m->message.table);
+    const bool is_known = table != NULL && table->definition != NULL &&
+                          definition_has_partition(table->definition, announced);
+
+    if (is_known || m->settings[SETTING_COLUMN_RULES][0] == '\0')
+        return 0;
+    return column_rules_add_partition(m, m->message.table, announced);
+}
+
 static int add_change(struct mirror *m, struct batch *batch, struct slice bytes)
 {
     struct mirror_table *table = find_following(m, m->message.table);
     struct mirror_table *announced = find_following(m, batch->announced);
-    int err = 0;
+    /* The first change of a partition follows a RELATION for the table and one for the partition. */
+    const bool starts_partition = batch->announced != 0 && batch->announced != m->message.table;
+    int err = starts_partition ? notice_partition(m, batch->announced) : 0;
 
     if (announced != NULL && announced != table)
         position_mark(announced, TABLE_COPYING, "it was a partition for a while");
-    if (table == NULL)
-        return 0;
+    if (err != 0 || table == NULL)
+        return err;
     struct table_changes *changes = &table->changes;
-    /* The first change of a partition follows a RELATION for the table and one for the partition. */
-    if (batch->announced != 0 && batch->announced != table->oid)
+    if (starts_partition)
         buf_append_u32le(&changes->partitions, batch->announced);
     TG_CHECK_MEMORY(changes->partitions.err == 0 && table->relation.err == 0);
     if (!changes->has_relation && table->relation.len > 0) {

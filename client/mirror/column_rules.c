@@ -1,0 +1,343 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A user names a column once, but neither its name nor its number identifies it for good: a rename
+ * changes the name, and rebuilding the table or restoring a dump changes the number. So each entry of
+ * a flag becomes a rule that remembers both, and covers every column that matches either.
+ *
+ * The invariant: a column that a rule covers stays covered until --as-is names it. The rules are saved
+ * with every commit of the mirror, so after a crash they are at least as recent as any stored row.
+ *
+ * The rules are a JSON array in the session's setting tidegate.column_rules, and each query here
+ * computes the next array. SQL_COLUMN_RULES in source.h describes the fields. */
+#include "client/mirror/column_rules.h"
+
+#include "common/base/log.h"
+
+enum { RULES_BYTES_MAX = STRING_BYTES_MAX / 4 }; /* they share one value with other settings */
+
+/* What all queries here can use. `tab` and `col` include partitions, and tables outside --tables.
+ * `this_source` is printed as m->source_id is, with an unsigned system identifier. */
+static const char RELATIONS[] =
+    "rule AS (" SQL_COLUMN_RULES "), "
+    "tab AS (" SQL_TABLES "), "
+    "col AS NOT MATERIALIZED (SELECT " SQL_COLUMN_ID " AS id, attrelid, attname, atttypid, "
+    "    name AS table_name, full_names, relispartition, reltype, is_selected "
+    "  FROM tab JOIN pg_attribute ON attrelid = oid AND attnum > 0 AND NOT attisdropped), "
+    "spelled AS NOT MATERIALIZED (SELECT col.*, prefix || '.' || attname AS spelling "
+    "  FROM col, unnest(full_names) prefix), "
+    "contains (outside, inside) AS MATERIALIZED (SELECT * FROM ( "
+    "    SELECT oid, unnest(ARRAY[typbasetype, typelem]) FROM pg_type UNION ALL "
+    "    SELECT unnest(ARRAY[rngtypid, rngmultitypid]), rngsubtype FROM pg_range UNION ALL "
+    "    SELECT reltype, atttypid FROM pg_class JOIN pg_attribute ON attrelid = oid "
+    "  ) pairs (outside, inside) WHERE inside >= 16384), "
+    "this_source AS (SELECT (system_identifier + 18446744073709551616) % 18446744073709551616 "
+    "  || '/' || oid FROM pg_control_system(), pg_database WHERE datname = current_database()), "
+    "given AS (SELECT unnest(string_to_array(current_setting('tidegate.given'), ',')) AS item) ";
+
+/* The following queries return `flag`, `entry`, and the fields that they change, for update_rules(). */
+
+/* Ids mean nothing in another source, where the columns must be found by their last names. */
+static const char CHANGE_SOURCE[] =
+    "SELECT flag, entry, (TABLE this_source) AS source, '{}'::int8[] AS covered, "
+    "  '{}'::int8[] AS exempt, unresolved || present AS unresolved "
+    "FROM rule WHERE source <> (TABLE this_source)";
+
+/* Covers the columns with an unresolved name. */
+static const char RESOLVE[] =
+    "SELECT flag, entry, "
+    "  covered || ARRAY(SELECT id FROM spelled WHERE spelling = ANY (unresolved)) AS covered, "
+    "  ARRAY(SELECT unnest(unresolved) EXCEPT SELECT spelling FROM spelled) AS unresolved "
+    "FROM rule WHERE unresolved <> '{}'";
+
+/* Learns the names of the covered columns, and covers the columns with such names. Also covers a column
+ * in the children of its table, and in the parent of a partition, as which its rows are mirrored.
+ * The id of a dropped column stays as long as its table, which would otherwise count as a new one. */
+static const char SPREAD[] =
+    "WITH own AS (SELECT flag, entry, exempt, id, attrelid, attname, attisdropped, name, "
+    "    relispartition "
+    "  FROM rule, unnest(covered) id JOIN tab ON oid = (id >> 16)::oid "
+    "  LEFT JOIN pg_attribute ON attrelid = oid AND attnum = id & 65535), "
+    "reached AS (SELECT flag, entry, id FROM own WHERE attrelid IS NOT NULL "
+    "  UNION SELECT flag, entry, id FROM rule, unnest(table_names) name "
+    "    JOIN col ON table_name = name WHERE attname = ANY (column_names) AND id <> ALL (exempt) "
+    "  UNION SELECT flag, entry, col.id FROM own JOIN pg_inherits ON inhparent = own.attrelid "
+    "    JOIN col ON col.attrelid = inhrelid AND col.attname = own.attname "
+    "    WHERE col.relispartition OR col.id <> ALL (exempt) "
+    "  UNION SELECT flag, entry, col.id FROM own JOIN pg_inherits ON inhrelid = own.attrelid "
+    "    JOIN col ON col.attrelid = inhparent AND col.attname = own.attname "
+    "    WHERE own.relispartition) "
+    "SELECT flag, entry, "
+    "  ARRAY(SELECT id FROM reached WHERE (flag, entry) = (r.flag, r.entry) "
+    "    ORDER BY 1) AS covered, "
+    "  ARRAY(SELECT unnest(table_names) UNION SELECT name FROM own "
+    "    WHERE (flag, entry) = (r.flag, r.entry) AND NOT relispartition ORDER BY 1) AS "
+    "table_names, "
+    "  ARRAY(SELECT unnest(column_names) UNION SELECT attname::text FROM own "
+    "    WHERE (flag, entry) = (r.flag, r.entry) AND NOT attisdropped ORDER BY 1) AS column_names, "
+    "  ARRAY(SELECT name || '.' || attname FROM own WHERE (flag, entry) = (r.flag, r.entry) "
+    "    AND NOT attisdropped AND NOT relispartition ORDER BY 1) AS present "
+    "FROM rule r";
+
+/* Finds where the values of a covered column may appear under a name that the rule does not know. */
+static const char FIND_SUSPECTS[] =
+    "WITH RECURSIVE row_type (entry, type) AS ( "
+    "  SELECT entry, reltype FROM rule, unnest(covered) id JOIN col USING (id) "
+    "    WHERE flag = 'as_null' "
+    "  UNION SELECT entry, outside FROM row_type JOIN contains ON inside = type), "
+    "holder AS MATERIALIZED (SELECT entry, id FROM row_type JOIN col ON atttypid = type "
+    "  WHERE NOT relispartition) "
+    "SELECT flag, entry, ARRAY( "
+    "  SELECT oid::int8 << 16 FROM tab WHERE name = ANY (table_names) "
+    "  EXCEPT SELECT id >> 16 << 16 FROM unnest(covered) id "
+    "  UNION SELECT id FROM holder WHERE holder.entry = rule.entry "
+    "  EXCEPT SELECT unnest(exempt) ORDER BY 1) AS suspects "
+    "FROM rule WHERE flag = 'as_null'";
+
+/* `named` has the ids that each given item takes out of each rule: a column, also in the partitions of
+ * its table, or a suspect table if the item has a name of the column that the table lacks. The id is 0
+ * if the item names a column that is gone. */
+#define WITH_NAMED                                                                             \
+    "WITH named AS (SELECT item, flag, entry, col.id FROM given JOIN spelled s ON spelling = " \
+    "item "                                                                                    \
+    "    JOIN col ON col.attname = s.attname AND NOT s.relispartition "                        \
+    "      AND coalesce(pg_partition_root(col.attrelid), col.attrelid) = s.attrelid "          \
+    "    JOIN rule ON col.id = ANY (covered || suspects) "                                     \
+    "  UNION SELECT item, flag, entry, id FROM given, rule, unnest(column_names) attname, "    \
+    "    unnest(suspects) id JOIN tab ON oid::int8 << 16 = id, unnest(full_names) prefix "     \
+    "    WHERE item = prefix || '.' || attname "                                               \
+    "  UNION SELECT item, flag, entry, 0 FROM given JOIN rule "                                \
+    "    ON item = ANY (unresolved) OR item = entry AND present = '{}') "
+
+/* Applies --as-is. A rule ends when it has no column left to protect and no table to hold back. */
+static const char RELEASE[] = WITH_NAMED
+    "SELECT *, unresolved = '{}' AND NOT EXISTS (SELECT FROM col WHERE id = ANY (covered)) "
+    "  AND NOT EXISTS (SELECT FROM unnest(suspects) id WHERE id & 65535 = 0) AS has_ended "
+    "FROM (SELECT flag, entry, exempt || ids AS exempt, "
+    "    ARRAY(SELECT unnest(covered) EXCEPT SELECT unnest(ids)) AS covered, "
+    "    ARRAY(SELECT unnest(suspects) EXCEPT SELECT unnest(ids)) AS suspects, "
+    "    ARRAY(SELECT unnest(unresolved) EXCEPT TABLE given) AS unresolved "
+    "  FROM rule JOIN (SELECT flag, entry, array_agg(id) AS ids FROM named GROUP BY 1, 2) released "
+    "    USING (flag, entry)) rest";
+
+/* Applies --as-null or --as-text, as tidegate.flag says. */
+static const char ADD[] =
+    "SELECT flag, entry, (TABLE this_source) AS source, covered || ids AS covered "
+    "FROM (SELECT current_setting('tidegate.flag') AS flag, item AS entry, array_agg(id) AS ids "
+    "  FROM given JOIN spelled ON spelling = item AND is_selected GROUP BY item) matched "
+    "LEFT JOIN rule USING (flag, entry)";
+
+static const char EMPTY_RULE[] =
+    "{\"covered\": [], \"exempt\": [], \"suspects\": [], \"table_names\": [], "
+    "\"column_names\": [], \"present\": [], \"unresolved\": []}";
+
+static int query(struct mirror *m, const char *text)
+{
+    return source_query(&m->catalog, "WITH %s SELECT * FROM (%s) result", RELATIONS, text);
+}
+
+/* Merges the rows of the query `changes` into the session's rules, and removes a rule whose row has
+ * `has_ended`. The result tells whether the rules have changed. */
+static int update_rules(struct mirror *m, const char *changes)
+{
+    return source_query(
+        &m->catalog,
+        "WITH %s, merged AS (SELECT flag, entry, '%s' || coalesce(to_jsonb(rule), '{}') || "
+        "  coalesce(to_jsonb(change), '{}') AS fields "
+        "  FROM rule FULL JOIN (%s) change USING (flag, entry)), "
+        "texts AS MATERIALIZED (SELECT current_setting('tidegate.column_rules') AS before, "
+        "  coalesce(jsonb_agg(fields - 'has_ended' ORDER BY flag, entry), '[]')::text AS after "
+        "  FROM merged WHERE NOT fields @> '{\"has_ended\": true}') "
+        "SELECT before <> set_config('tidegate.column_rules', after, false) FROM texts",
+        RELATIONS, EMPTY_RULE, changes);
+}
+
+/* Repeats SPREAD until it finds nothing new, since each round follows one rename or one level. */
+static int follow_catalog(struct mirror *m)
+{
+    int err;
+
+    do
+        err = update_rules(m, SPREAD);
+    while (err == 0 && source_bool(&m->catalog, 0));
+    return err != 0 ? err : update_rules(m, FIND_SUSPECTS);
+}
+
+/* Copies the session's rules to m->settings, with the lists of the columns that they cover now. */
+static int keep_rules(struct mirror *m)
+{
+    static const int settings[] = {SETTING_COLUMN_RULES, SETTING_AS_TEXT, SETTING_AS_NULL};
+    const int err =
+        query(m, "SELECT current_setting('tidegate.column_rules'), "
+                 "  string_agg(DISTINCT name, ',') FILTER (WHERE flag = 'as_text') AS as_text, "
+                 "  string_agg(DISTINCT name, ',') FILTER (WHERE flag = 'as_null') AS as_null "
+                 "FROM rule, unnest(present) name");
+
+    if (err != 0)
+        return err;
+    if (strlen(source_text(&m->catalog, 0)) > RULES_BYTES_MAX)
+        return tg_fail(&m->msg, TG_INVALID,
+                       "the columns of --as-null and --as-text take over %d KiB with their "
+                       "partitions and former names; divide the tables among new mirrors",
+                       RULES_BYTES_MAX >> 10);
+    for (int i = 0; i < (int)(sizeof settings / sizeof settings[0]); i++) {
+        free(m->settings[settings[i]]);
+        m->settings[settings[i]] = tg_must_strdup(source_text(&m->catalog, i));
+    }
+    return 0;
+}
+
+/* ---- The lists of release 0.3 ---- */
+
+/* Makes a rule of each entry of the lists. tidegate.saved has the definitions from the position table,
+ * which tell what an entry meant even if its column has been renamed or its partition detached since. */
+static const char CONVERT_LISTS[] =
+    "WITH saved AS (SELECT concat(d ->> 'name', '.', c ->> 'name') AS entry, "
+    "    d ->> 'name' AS table_name, c ->> 'name' AS column_name, "
+    "    (oid::int8 << 16 | (c ->> 'number')::int) AS id, d "
+    "  FROM jsonb_each(current_setting('tidegate.saved')::jsonb) tables (oid, d), "
+    "    jsonb_array_elements(d -> 'columns') c) "
+    "SELECT DISTINCT ON (flag, entry) flag, entry, current_setting('tidegate.source') AS source, "
+    "  ARRAY[entry] AS present, "
+    "  array_remove(ARRAY[table_name], NULL) AS table_names, "
+    "  array_remove(ARRAY[column_name], NULL) AS column_names, "
+    "  array_remove(ARRAY[id], NULL) || ARRAY(SELECT oid[1]::int8 << 16 "
+    "    FROM regexp_matches(d ->> 'partitions', '[(]([0-9]+)', 'g') oid) AS covered, "
+    "  ARRAY(SELECT entry WHERE id IS NULL) AS unresolved "
+    "FROM unnest(ARRAY['as_text', 'as_null']) flag, "
+    "  unnest(string_to_array(current_setting('tidegate.' || flag), ',')) entry "
+    "  LEFT JOIN saved USING (entry) WHERE entry <> ''";
+
+static int convert_lists(struct mirror *m)
+{
+    struct source *catalog = &m->catalog;
+    struct buf saved = BUF_INIT;
+
+    buf_append_u8(&saved, '{');
+    FOR_EACH_TABLE (table, m)
+        if (table->definition != NULL)
+            buf_printf(&saved, "%s\"%u\":%s", saved.len > 1 ? "," : "", table->oid,
+                       table->definition->text);
+    buf_append_u8(&saved, '}');
+    TG_CHECK_MEMORY(buf_cstr(&saved) != NULL);
+    int err = source_set(catalog, "saved", buf_cstr(&saved));
+    buf_close(&saved);
+    if (err != 0 || (err = source_set(catalog, "source", m->source_id)) != 0 ||
+        (err = source_set(catalog, "as_text", m->settings[SETTING_AS_TEXT])) != 0 ||
+        (err = source_set(catalog, "as_null", m->settings[SETTING_AS_NULL])) != 0)
+        return err;
+    return update_rules(m, CONVERT_LISTS);
+}
+
+/* ---- Flags ---- */
+
+static int release_columns(struct mirror *m, const char *list)
+{
+    int err;
+
+    if (list == NULL)
+        return 0;
+    if ((err = source_set(&m->catalog, "given", list)) != 0 || (err = follow_catalog(m)) != 0 ||
+        (err = query(m, WITH_NAMED "TABLE given EXCEPT SELECT item FROM named")) != 0)
+        return err;
+    if (PQntuples(m->catalog.result) > 0)
+        return tg_fail(&m->msg, TG_INVALID,
+                       "no column '%s' is left out, held back or stored as text; give --as-is the "
+                       "column's present name, or omit the entry",
+                       source_text(&m->catalog, 0));
+    return update_rules(m, RELEASE);
+}
+
+/* An entry that has a rule need not match any longer, so a service restarts after a rename. */
+static int add_columns(struct mirror *m, int setting, const char *list)
+{
+    int err;
+
+    if (list == NULL)
+        return 0;
+    if ((err = source_set(&m->catalog, "flag", source_setting_names[setting])) != 0 ||
+        (err = source_set(&m->catalog, "given", list)) != 0 || (err = update_rules(m, ADD)) != 0 ||
+        (err = query(m, "SELECT item FROM given WHERE item <> '' EXCEPT SELECT entry FROM rule "
+                        "WHERE flag = current_setting('tidegate.flag')")) != 0)
+        return err;
+    if (PQntuples(m->catalog.result) > 0)
+        return tg_fail(&m->msg, TG_INVALID,
+                       "no selected table has a column '%s'; give %s the present name as "
+                       "TABLE.COLUMN or SCHEMA.TABLE.COLUMN, without quotes, and check --tables",
+                       source_text(&m->catalog, 0),
+                       setting == SETTING_AS_NULL ? "--as-null" : "--as-text");
+    return 0;
+}
+
+static int refuse_unresolved(struct mirror *m)
+{
+    const int err = query(m, "SELECT replace(flag, '_', '-'), string_agg(DISTINCT name, ',') "
+                             "FROM rule, unnest(unresolved) name GROUP BY flag ORDER BY flag");
+    const char *flag = source_text(&m->catalog, 0), *names = source_text(&m->catalog, 1);
+
+    if (err != 0 || PQntuples(m->catalog.result) == 0)
+        return err;
+    return tg_fail(&m->msg, TG_INVALID,
+                   "database %s remembers columns of --%s that the source lacks; check the URL. "
+                   "Name those that were renamed in --%s, or they are copied as they are, and add "
+                   "--once --as-is %s",
+                   m->target.db, flag, flag, names);
+}
+
+int column_rules_start(struct mirror *m, const struct column_flags *flags)
+{
+    const char *saved = m->settings[SETTING_COLUMN_RULES];
+    const bool has_rules = saved[0] != '\0';
+    const bool has_lists =
+        m->settings[SETTING_AS_TEXT][0] != '\0' || m->settings[SETTING_AS_NULL][0] != '\0';
+    const bool has_flags = flags->as_text != NULL || flags->as_null != NULL || flags->as_is != NULL;
+    int err = source_set(&m->catalog, source_setting_names[SETTING_COLUMN_RULES], saved);
+
+    if (err != 0 || !(has_rules || has_lists || has_flags))
+        return err;
+    if (!has_rules && has_lists && (err = convert_lists(m)) != 0)
+        return err;
+    if ((err = update_rules(m, CHANGE_SOURCE)) != 0 || (err = update_rules(m, RESOLVE)) != 0 ||
+        (err = release_columns(m, flags->as_is)) != 0 || (err = refuse_unresolved(m)) != 0 ||
+        (err = add_columns(m, SETTING_AS_TEXT, flags->as_text)) != 0 ||
+        (err = add_columns(m, SETTING_AS_NULL, flags->as_null)) != 0 ||
+        (err = follow_catalog(m)) != 0)
+        return err;
+    return keep_rules(m);
+}
+
+/* ---- Changes of the source ---- */
+
+int column_rules_follow(struct mirror *m, bool *has_changed)
+{
+    *has_changed = false;
+    if (m->settings[SETTING_COLUMN_RULES][0] == '\0')
+        return 0;
+    char *before = tg_must_strdup(m->settings[SETTING_COLUMN_RULES]);
+    int err = follow_catalog(m);
+    if (err == 0 && (err = keep_rules(m)) == 0)
+        *has_changed = strcmp(before, m->settings[SETTING_COLUMN_RULES]) != 0;
+    free(before);
+    if (*has_changed)
+        column_rules_log(m);
+    return err;
+}
+
+int column_rules_add_partition(struct mirror *m, uint32_t table, uint32_t partition)
+{
+    char changes[256];
+
+    snprintf(changes, sizeof changes,
+             "SELECT flag, entry, covered || (%u::int8 << 16) AS covered FROM rule "
+             "WHERE %u IN (SELECT unnest(covered) >> 16)",
+             partition, table);
+    const int err = update_rules(m, changes);
+    m->has_new_rules = true;
+    return err != 0 ? err : keep_rules(m);
+}
+
+void column_rules_log(const struct mirror *m)
+{
+    if (m->settings[SETTING_AS_NULL][0] != '\0')
+        log_info("mirror", "columns left out: %s", m->settings[SETTING_AS_NULL]);
+    if (m->settings[SETTING_AS_TEXT][0] != '\0')
+        log_info("mirror", "columns stored as text: %s", m->settings[SETTING_AS_TEXT]);
+}
