@@ -19,16 +19,11 @@ enum { RULES_BYTES_MAX = STRING_BYTES_MAX / 4 }; /* they share one value with ot
 static const char RELATIONS[] =
     "rule AS (" SQL_COLUMN_RULES "), "
     "tab AS (" SQL_TABLES "), "
-    "col AS NOT MATERIALIZED (SELECT " SQL_COLUMN_ID " AS id, attrelid, attname, atttypid, "
-    "    name AS table_name, full_names, relispartition, reltype, is_selected "
+    "col AS NOT MATERIALIZED (SELECT " SQL_COLUMN_ID " AS id, attrelid, attname, "
+    "    name AS table_name, full_names, relispartition, is_selected "
     "  FROM tab JOIN pg_attribute ON attrelid = oid AND attnum > 0 AND NOT attisdropped), "
     "spelled AS NOT MATERIALIZED (SELECT col.*, prefix || '.' || attname AS spelling "
     "  FROM col, unnest(full_names) prefix), "
-    "contains (outside, inside) AS MATERIALIZED (SELECT * FROM ( "
-    "    SELECT oid, unnest(ARRAY[typbasetype, typelem]) FROM pg_type UNION ALL "
-    "    SELECT unnest(ARRAY[rngtypid, rngmultitypid]), rngsubtype FROM pg_range UNION ALL "
-    "    SELECT reltype, atttypid FROM pg_class JOIN pg_attribute ON attrelid = oid "
-    "  ) pairs (outside, inside) WHERE inside >= 16384), "
     "this_source AS (SELECT (system_identifier + 18446744073709551616) % 18446744073709551616 "
     "  || '/' || oid FROM pg_control_system(), pg_database WHERE datname = current_database()), "
     "given AS (SELECT unnest(string_to_array(current_setting('tidegate.given'), ',')) AS item) ";
@@ -38,7 +33,7 @@ static const char RELATIONS[] =
 /* Ids mean nothing in another source, where the columns must be found by their last names. */
 static const char CHANGE_SOURCE[] =
     "SELECT flag, entry, (TABLE this_source) AS source, '{}'::int8[] AS covered, "
-    "  '{}'::int8[] AS exempt, unresolved || present AS unresolved "
+    "  '{}'::int8[] AS exempt, '{}'::int8[] AS suspects, unresolved || present AS unresolved "
     "FROM rule WHERE source <> (TABLE this_source)";
 
 /* Covers the columns with an unresolved name. */
@@ -50,11 +45,15 @@ static const char RESOLVE[] =
 
 /* Learns the names of the covered columns, and covers the columns with such names. Also covers a column
  * in the children of its table, and in the parent of a partition, as which its rows are mirrored.
- * The id of a dropped column stays as long as its table, which would otherwise count as a new one. */
+ * The id of a dropped column stays as long as its table, which would otherwise count as a new one.
+ * The id of a whole table only contributes the name under which its rows would be mirrored. */
 static const char SPREAD[] =
     "WITH own AS (SELECT flag, entry, exempt, id, attrelid, attname, attisdropped, name, "
     "    relispartition "
-    "  FROM rule, unnest(covered) id JOIN tab ON oid = (id >> 16)::oid "
+    "  FROM rule, LATERAL (SELECT unnest(covered) UNION "
+    "    SELECT coalesce(pg_partition_root(id >> 16)::int8 << 16, id) "
+    "    FROM unnest(covered || suspects) id WHERE id & 65535 = 0) ids (id) "
+    "  JOIN tab ON oid = (id >> 16)::oid "
     "  LEFT JOIN pg_attribute ON attrelid = oid AND attnum = id & 65535), "
     "reached AS (SELECT flag, entry, id FROM own WHERE attrelid IS NOT NULL "
     "  UNION SELECT flag, entry, id FROM rule, unnest(table_names) name "
@@ -77,18 +76,23 @@ static const char SPREAD[] =
     "    AND NOT attisdropped AND NOT relispartition ORDER BY 1) AS present "
     "FROM rule r";
 
-/* Finds where the values of a covered column may appear under a name that the rule does not know. */
+/* Finds where the values of a covered column may appear under a name that the rule does not know.
+ * Every type or column that is made of a type depends on it, and pg_depend has an index for that. */
 static const char FIND_SUSPECTS[] =
-    "WITH RECURSIVE row_type (entry, type) AS ( "
-    "  SELECT entry, reltype FROM rule, unnest(covered) id JOIN col USING (id) "
-    "    WHERE flag = 'as_null' "
-    "  UNION SELECT entry, outside FROM row_type JOIN contains ON inside = type), "
-    "holder AS MATERIALIZED (SELECT entry, id FROM row_type JOIN col ON atttypid = type "
-    "  WHERE NOT relispartition) "
+    "WITH RECURSIVE holder (entry, type, id) AS ( "
+    "  SELECT entry, (SELECT reltype FROM pg_attribute JOIN pg_class ON oid = attrelid "
+    "      WHERE attrelid = (id >> 16)::oid AND attnum = id & 65535 AND NOT attisdropped), "
+    "NULL::int8 "
+    "    FROM rule, unnest(covered) id WHERE flag = 'as_null' "
+    "  UNION SELECT entry, coalesce(reltype, objid), CASE WHEN relkind IN ('r', 'p') "
+    "      AND relpersistence <> 't' AND NOT relispartition THEN objid::int8 << 16 | objsubid END "
+    "    FROM holder JOIN pg_depend ON refclassid = 'pg_type'::regclass AND refobjid = type "
+    "    LEFT JOIN pg_class ON classid = 'pg_class'::regclass AND oid = objid "
+    "    WHERE classid = 'pg_type'::regclass OR objsubid > 0) "
     "SELECT flag, entry, ARRAY( "
     "  SELECT oid::int8 << 16 FROM tab WHERE name = ANY (table_names) "
     "  EXCEPT SELECT id >> 16 << 16 FROM unnest(covered) id "
-    "  UNION SELECT id FROM holder WHERE holder.entry = rule.entry "
+    "  UNION SELECT id FROM holder WHERE holder.entry = rule.entry AND id IS NOT NULL "
     "  EXCEPT SELECT unnest(exempt) ORDER BY 1) AS suspects "
     "FROM rule WHERE flag = 'as_null'";
 

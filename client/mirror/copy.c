@@ -14,6 +14,23 @@ struct copy {
     uint64_t rows;
 };
 
+/* Moves the position to `lsn` while no table follows the stream. The backlog is read only if it may
+ * name former partitions with a left-out column, and only as far as PostgreSQL can send it. */
+static int skip_to(struct mirror *m, uint64_t lsn)
+{
+    bool needs_partitions = false;
+
+    FOR_EACH_TABLE (table, m)
+        if (table->definition != NULL)
+            needs_partitions |= table->definition->is_partitioned && table->definition->has_nulled;
+    int err = needs_partitions ? stream_follow(m, lsn) : 0;
+    if ((err != 0 && err != TG_STALE) || (err = reconcile_tables(m)) != 0)
+        return err;
+    m->lsn = lsn;
+    m->last = (struct source_commit){.lsn = lsn};
+    return position_commit(m);
+}
+
 int copy_open_snapshot(struct mirror *m)
 {
     struct source *snapshot = &m->snapshot;
@@ -30,13 +47,10 @@ int copy_open_snapshot(struct mirror *m)
     const uint64_t lsn = source_parse_lsn(source_text(snapshot, 1));
     if ((err = source_query(snapshot, "SAVEPOINT unlocked")) != 0)
         return err;
-    if (position_count(m, TABLE_CURRENT) + position_count(m, TABLE_ALTERING) > 0) {
+    if (position_count(m, TABLE_CURRENT) + position_count(m, TABLE_ALTERING) > 0)
         err = stream_follow(m, lsn);
-    } else if ((err = reconcile_tables(m)) == 0) {
-        m->lsn = lsn;
-        m->last = (struct source_commit){.lsn = lsn};
-        err = position_commit(m);
-    }
+    else
+        err = skip_to(m, lsn);
     TG_CHECK(err != 0 || m->lsn == lsn);
     return err;
 }
