@@ -327,8 +327,8 @@ static int collect_kept(struct converter *c)
         return tg_fail(&c->m->msg, TG_INVALID,
                        "cannot update or delete rows of table %s: it has no primary key and over "
                        "%d rows or %d MiB; "
-                       "add a key in PostgreSQL, select other tables with --tables, or drop the "
-                       "table in Tidegate to have it copied once",
+                       "add a key in PostgreSQL, leave it out with --tables, or drop the table in "
+                       "Tidegate to have it copied once; the last two lose its history in Tidegate",
                        table->name, KEYLESS_ROWS_MAX, KEYLESS_BYTES_MAX >> 20);
     return err;
 }

@@ -165,7 +165,7 @@ int definition_refuse_value(const struct definition *d, const struct pg_value *r
             "the mirror again, or %s %s.%s",
             d->name, key.data, c->name, value,
             !is_long      ? "add --as-text"
-            : c->key == 0 ? "add --as-null"
+            : c->key == 0 ? "to store only NULL in the whole column, add --as-null"
                           : "choose a key without",
             d->name, c->name);
     buf_close(&key);

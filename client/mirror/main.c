@@ -62,10 +62,10 @@ static int choose_settings(const struct command *command, struct mirror *m)
     else
         snprintf(slot, sizeof slot, "tidegate_%08x", (unsigned)checksum64(db, strlen(db)));
     if (m->source_id[0] != '\0' && named != NULL && strcmp(named, m->settings[SETTING_SLOT]) != 0)
-        return tg_fail(
-            &m->msg, TG_INVALID,
-            "database %s uses slot %s; omit --slot, or remove that slot with --drop first", db,
-            m->settings[SETTING_SLOT]);
+        return tg_fail(&m->msg, TG_INVALID,
+                       "database %s uses slot %s; omit --slot, or remove that slot with --drop "
+                       "first, after which all tables are replaced and lose their history",
+                       db, m->settings[SETTING_SLOT]);
     for (int i = 0; i < SETTING_COUNT; i++) {
         const char *fallback =
             command->last_settings[i] != NULL ? command->last_settings[i] : defaults[i];
@@ -109,6 +109,32 @@ static int take_lock(const struct command *command, struct mirror *m)
                      m->settings[SETTING_SLOT]);
     }
     return err != 0 ? err : tg_fail(&m->msg, TG_CANCELED, "interrupted");
+}
+
+/* Refuses a slot or publication that no mirror of this source has made. Dropping or altering it, or
+ * advising that, would break someone else's replication. */
+static int check_slot_is_ours(const struct command *command, struct mirror *m)
+{
+    const char *slot = m->settings[SETTING_SLOT];
+    const int err = source_query(
+        &m->catalog,
+        "SELECT slot_name IS NOT NULL AND database IS DISTINCT FROM current_database(), "
+        "  coalesce(slot_name, pubname) IS NOT NULL AND "
+        "    concat(obj_description(oid, 'pg_publication')) !~ '^" OWN_COMMENT "[0-9]+$' "
+        "FROM (SELECT) one LEFT JOIN pg_replication_slots ON slot_name = '%s' "
+        "  LEFT JOIN pg_publication ON pubname = '%s'",
+        slot, slot);
+    /* drop_slot() leaves the slots of other databases alone. */
+    const bool is_in_other_database = source_bool(&m->catalog, 0) && !command->drop;
+    const bool is_unknown = m->source_id[0] == '\0' && source_bool(&m->catalog, 1);
+
+    if (err != 0 || !(is_in_other_database || is_unknown))
+        return err;
+    return tg_fail(&m->msg, TG_INVALID,
+                   "slot or publication %s belongs to another database or program; %s", slot,
+                   command->drop ? "check the URL and --slot. If nothing uses the slot any longer, "
+                                   "remove it with pg_drop_replication_slot()"
+                                 : "check the URL, or choose a name with --slot");
 }
 
 static int drop_slot(struct mirror *m)
@@ -156,8 +182,9 @@ static int identify_source(struct mirror *m, bool *is_continued)
     snprintf(id, sizeof id, "%s/%s", source_text(&m->stream, 0), source_text(&m->catalog, 0));
     if (m->source_id[0] != '\0' && strcmp(id, m->source_id) != 0)
         return tg_fail(&m->msg, TG_INVALID,
-                       "database %s mirrors another source; check the URL, or run with --drop "
-                       "first to replace its tables",
+                       "database %s mirrors another source; check the URL. To replace all its "
+                       "tables, which loses their history, first run with --drop, and with the old "
+                       "URL if that server still runs",
                        m->target.db);
     const uint64_t timeline = strtoull(source_text(&m->stream, 1), NULL, 10);
     *is_continued = m->source_id[0] != '\0' && timeline == m->timeline &&
@@ -176,37 +203,29 @@ static int prepare_slot(struct command *command, struct mirror *m)
 {
     const char *slot = m->settings[SETTING_SLOT];
     struct source *catalog = &m->catalog;
-    const bool is_new = m->source_id[0] == '\0';
     bool is_continued = false;
     int err = identify_source(m, &is_continued);
 
     if (err == 0)
-        err =
-            source_query(catalog,
-                         "SELECT wal_status <> 'lost' AND confirmed_flush_lsn <= '" LSN_FORMAT
-                         "', pubname IS NOT NULL, "
-                         "slot_name IS NOT NULL AND database IS DISTINCT FROM current_database(), "
-                         "current_setting('max_slot_wal_keep_size') = '-1', "
-                         "coalesce(slot_name, pubname) IS NOT NULL, "
-                         "substring(obj_description(oid, 'pg_publication'), '^" OWN_COMMENT
-                         "([0-9]+)$') FROM (SELECT) one "
-                         "LEFT JOIN pg_replication_slots ON slot_name = '%s' LEFT JOIN "
-                         "pg_publication ON pubname = '%s'",
-                         LSN_PARTS(m->lsn), slot, slot);
+        err = source_query(catalog,
+                           "SELECT wal_status <> 'lost' AND confirmed_flush_lsn <= '" LSN_FORMAT
+                           "', pubname IS NOT NULL, "
+                           "current_setting('max_slot_wal_keep_size') = '-1', "
+                           "substring(obj_description(oid, 'pg_publication'), '^" OWN_COMMENT
+                           "([0-9]+)$') FROM (SELECT) one "
+                           "LEFT JOIN pg_replication_slots ON slot_name = '%s' LEFT JOIN "
+                           "pg_publication ON pubname = '%s'",
+                           LSN_PARTS(m->lsn), slot, slot);
     if (err != 0)
         return err;
-    const char *stamp = source_text(catalog, 5);
+    const char *stamp = source_text(catalog, 3);
     is_continued &= strtoull(stamp, NULL, 10) >= m->stamp;
-    if (source_bool(catalog, 2) || (is_new && source_bool(catalog, 4) && stamp[0] == '\0'))
-        return tg_fail(&m->msg, TG_INVALID,
-                       "slot or publication %s belongs to another database or program; choose a "
-                       "name with --slot",
-                       slot);
-    if (source_bool(catalog, 3) && !command->has_started)
-        log_warn("mirror",
-                 "while the mirror is stopped, slot %s retains WAL without limit; set "
-                 "max_slot_wal_keep_size in PostgreSQL",
-                 slot);
+    if (source_bool(catalog, 2) && !command->has_started)
+        log_warn(
+            "mirror",
+            "while the mirror is stopped, slot %s retains WAL without limit; set "
+            "max_slot_wal_keep_size in PostgreSQL, beyond which any slot is lost, also a standby's",
+            slot);
     const bool is_published = source_bool(catalog, 1);
     if (!is_continued || !is_published || !source_bool(catalog, 0)) {
         if (command->verify)
@@ -286,7 +305,7 @@ static int attempt(struct command *command, struct mirror *m)
         return tg_fail(&m->msg, TG_INVALID, "--verify compares all mirrored tables; omit --tables");
     if (err != 0 || (err = choose_settings(command, m)) != 0 ||
         (err = source_open(&m->catalog, m->url, false, m->settings, &m->msg)) != 0 ||
-        (err = take_lock(command, m)) != 0)
+        (err = take_lock(command, m)) != 0 || (err = check_slot_is_ours(command, m)) != 0)
         return err;
     if (command->drop)
         return drop(m);

@@ -21,8 +21,6 @@
 
 #define POSITION_TABLE "_mirror"
 #define JSON_LINES     "format: json\r\nread_json_by_line: true\r\n"
-/* Starts the comment on a publication that a mirror has created. The stamp follows. */
-#define OWN_COMMENT "tidegate mirror "
 
 enum { MIRROR_TABLES_MAX = 1000 }; /* one transaction must be able to load them all */
 
@@ -155,7 +153,7 @@ int changes_load(struct mirror *m, const struct mirror_table *table);
 /* ---- stream.c ---- */
 
 /* Applies the commits before `end`, and no other. Unless a snapshot is open, it returns early when a
- * table needs a copy. */
+ * table needs a copy. TG_STALE at a change that PostgreSQL cannot send. */
 int stream_follow(struct mirror *m, uint64_t end);
 
 /* ---- copy.c ---- */

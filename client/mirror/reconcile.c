@@ -26,7 +26,8 @@ static int publish(struct mirror *m, const PGresult *list)
 
     if (PQntuples(list) > MIRROR_TABLES_MAX)
         return tg_fail(&m->msg, TG_INVALID,
-                       "the source has %d tables (limit %d); select some with --tables",
+                       "the source has %d tables (limit %d); select some with --tables, which "
+                       "drops the others in Tidegate",
                        PQntuples(list), MIRROR_TABLES_MAX);
     for (int i = 0; i < PQntuples(list); i++) {
         if (!PQgetisnull(list, i, LISTED_OBSTACLE))
@@ -270,10 +271,11 @@ static int compare_table(struct mirror *m, const PGresult *list, int row)
         if (find_leaving(m, name) != NULL)
             return 0;
         if (table->definition == NULL && is_taken(m, name))
-            return tg_fail(&m->msg, TG_INVALID,
-                           "could not mirror %s: the name %s.%s belongs to another table; rename "
-                           "one of them, or use --tables",
-                           sql_name, m->target.db, name);
+            return tg_fail(
+                &m->msg, TG_INVALID,
+                "could not mirror %s: the name %s.%s belongs to another table; leave this one out "
+                "with --tables, or rename one of them, which breaks the queries that use it",
+                sql_name, m->target.db, name);
         position_mark(table, TABLE_COPYING, "it is new");
     }
     if (!mirror_table_follows(table) || strcmp(table->definition->text, text) == 0)

@@ -108,45 +108,68 @@ static const char OBSTACLE[] =
     "left out; to copy those values too, use --once --as-is %s; to store NULL instead of the rows, "
     "add --as-null %1$s', row_columns) "
     "WHEN t.relpersistence = 'u' "
-    "  THEN format('it is unlogged; run ALTER TABLE %s SET LOGGED', sql_name) "
+    "  THEN format('it is unlogged; when the application can wait for a rewrite of the table, run "
+    "ALTER TABLE %s SET LOGGED', sql_name) "
     "WHEN NOT EXISTS (SELECT FROM col WHERE attrelid = t.oid AND is_sent) "
     "  THEN 'it has no columns' "
     "WHEN (SELECT count(*) FROM col WHERE attrelid = t.oid AND is_sent) > 1024 "
-    "  THEN 'it has over 1024 columns; move some to another table' "
+    "  THEN 'it has over 1024 columns; move some to another table, and change the application to "
+    "match' "
     "WHEN bad_name IS NOT NULL THEN format('the name of a column is reserved, has a control "
-    "character or differs from another only in case; run ALTER TABLE %s RENAME %I TO ...', "
+    "character or differs from another only in case; renaming it breaks the queries that use it, "
+    "so change those too; run ALTER TABLE %s RENAME %I TO ...', "
     "  sql_name, bad_name) "
     "WHEN naming_columns IS NOT NULL THEN format('PostgreSQL sends no change of a reg* or aclitem "
-    "value when its object is renamed; change the type to text or oid, or for columns outside the "
-    "key, add --as-null %s', "
+    "value when its object is renamed; change the type to text or oid if the application allows "
+    "it, or to store only NULL in columns outside the key, add --as-null %s', "
     "  naming_columns) "
     "WHEN t.relreplident = 'n' OR key IS NULL AND t.relreplident <> 'f' "
     "  THEN format('it has no replica identity; give it a primary key that is not deferrable and "
-    "REPLICA IDENTITY DEFAULT, or run ALTER TABLE %s REPLICA IDENTITY FULL', sql_name) "
+    "REPLICA IDENTITY DEFAULT, or if it stays below 100,000 rows and 32 MiB or gets only inserts, "
+    "run ALTER TABLE %s REPLICA IDENTITY FULL', sql_name) "
     "WHEN EXISTS (SELECT FROM col WHERE attrelid = t.oid AND NOT is_sent "
     "    AND (attnum = ANY (key) OR current_setting('server_version_num')::int >= 180000 AND "
     "      (t.relreplident = 'f' OR t.oid IN (SELECT root FROM part WHERE relreplident = 'f')))) "
-    "  THEN 'its replica identity has a generated column; choose another with ALTER TABLE' "
+    "  THEN 'its replica identity has a generated column; choose another with ALTER TABLE, unless "
+    "other subscribers need this one' "
     "ELSE (SELECT format('its partition %s is foreign, unlogged or lacks the replica identity of "
-    "the table; change that with ALTER TABLE', p.oid::regclass) FROM part p "
+    "the table; change that with ALTER TABLE, which blocks its queries meanwhile', "
+    "p.oid::regclass) FROM part p "
     "  WHERE root = t.oid AND relkind <> 'p' AND (relkind = 'f' OR relpersistence = 'u' OR "
     "    relreplident <> 'f' AND NOT EXISTS (SELECT FROM pg_index i WHERE indrelid = p.oid "
     "      AND pg_partition_root(i.indexrelid) = k.indexrelid "
     "      AND (i.indisreplident OR relreplident = 'd' AND i.indisprimary))) LIMIT 1) END ";
 
+/* LISTED_COMMANDS. No command takes a privilege from any role, as a change of the owner would.
+ *
+ * Only a table's owner and the members of that role can publish it. If the mirror's role cannot become
+ * a member, or would gain a superuser's rights, the administrator publishes the table instead. From
+ * version 18, updates fail if a publication omits a generated column of the replica identity. */
 static const char TABLE_COMMANDS[] =
     "concat_ws(chr(10), "
-    "  CASE WHEN member.oid IS NULL AND NOT pg_has_role(t.relowner, 'USAGE') THEN format( "
-    "    'ALTER TABLE %s OWNER TO %I; -- or: GRANT %s TO %2$I', sql_name, user, "
-    "t.relowner::regrole) END, "
+    "  CASE WHEN member.oid IS NOT NULL OR pg_has_role(t.relowner, 'USAGE') THEN NULL "
+    "  WHEN t.relowner >= 16384 AND NOT pg_has_role(user, t.relowner, 'MEMBER') AND NOT EXISTS "
+    "      (SELECT FROM pg_roles r WHERE rolname = user AND NOT rolinherit OR "
+    "        (rolsuper OR rolname = user) AND pg_has_role(t.relowner, r.oid, 'MEMBER')) "
+    "    THEN format('GRANT %s TO %I; -- to publish its tables; %2$I can then also change and "
+    "drop them', t.relowner::regrole, user) "
+    "  ELSE concat(CASE WHEN pub.oid IS NULL THEN format('CREATE PUBLICATION %I%s; "
+    "COMMENT ON PUBLICATION %1$I IS ''" OWN_COMMENT "0''; ALTER PUBLICATION %1$I OWNER TO %3$I;', "
+    "      current_setting('tidegate.slot'), "
+    "      CASE WHEN current_setting('server_version_num')::int >= 180000 "
+    "        THEN ' WITH (publish_generated_columns = stored)' END, user) || chr(10) END, "
+    "    format('ALTER PUBLICATION %I ADD TABLE ONLY %s;', current_setting('tidegate.slot'), "
+    "      sql_name)) END, "
     "  CASE WHEN NOT has_schema_privilege(t.relnamespace, 'USAGE') "
     "    THEN format('GRANT USAGE ON SCHEMA %s TO %I;', t.relnamespace::regnamespace, user) END, "
     "  CASE WHEN NOT has_table_privilege(t.oid, 'SELECT') "
     "    THEN format('GRANT SELECT ON %s TO %I;', sql_name, user) END, "
     "  CASE WHEN row_security_active(t.oid) "
-    "    THEN format('ALTER ROLE %I BYPASSRLS; -- for %s', user, sql_name) END, "
+    "    THEN format('ALTER ROLE %I BYPASSRLS; -- ends all row security for %1$I; if an "
+    "application uses that role, give the mirror its own instead', user) END, "
     "  CASE WHEN prqual IS NOT NULL OR prattrs IS NOT NULL THEN format( "
-    "    'ALTER PUBLICATION %I DROP TABLE %s; -- it has a filter', pubname, sql_name) END) ";
+    "    'ALTER PUBLICATION %I DROP TABLE ONLY %s; -- it has a filter; the mirror then copies all "
+    "its rows, and all columns that --as-null does not name', pubname, sql_name) END) ";
 
 /* LISTED_GENERATED and LISTED_NULLED_KEY. */
 static const char REFUSED_COLUMNS[] =
@@ -196,7 +219,8 @@ static const char SERVER_COMMANDS[] =
     "    THEN 'ALTER SYSTEM SET wal_level = logical; -- then restart' END, "
     "  CASE WHEN strpos(current_setting('synchronous_standby_names'), '*') > 0 "
     "    THEN 'ALTER SYSTEM SET synchronous_standby_names = ...; "
-    "-- name the standbys, since * includes the mirror; then reload' END, "
+    "-- name the standbys, since * includes the mirror; commits hang if a name is wrong, and a "
+    "failover can lose them if there is none; then reload' END, "
     "  (SELECT string_agg(format('ALTER SYSTEM SET %s = %s; -- then restart', name, need), "
     "chr(10)) "
     "    FROM (SELECT 'max_wal_senders', 2 UNION ALL "
@@ -337,10 +361,33 @@ int source_find_unmatched(struct source *source)
                         SELECTED);
 }
 
-static bool print_commands(const char *lines)
+/* The length of the first line. A newline within a quoted name ends no line: without its beginning,
+ * the rest of that name would be SQL for a superuser to run. */
+static int line_length(const char *lines)
 {
-    if (lines[0] != '\0')
-        fprintf(stderr, "%s\n", lines);
+    int len = 0;
+
+    for (bool is_quoted = false; lines[len] != '\0' && (is_quoted || lines[len] != '\n'); len++)
+        is_quoted ^= lines[len] == '"';
+    return len;
+}
+
+/* Prints the lines that are not yet in `printed`, and adds them there, each between two newlines.
+ * Returns whether there are any lines. */
+static bool print_commands(const char *lines, struct buf *printed)
+{
+    for (const char *at = lines; *at != '\0'; at += *at == '\n') {
+        const int len = line_length(at);
+        const size_t start = printed->len;
+
+        buf_printf(printed, "\n%.*s\n", len, at);
+        TG_CHECK_MEMORY(printed->err == 0);
+        if (memmem(printed->data, start, printed->data + start, printed->len - start) == NULL)
+            fprintf(stderr, "%.*s\n", len, at);
+        else
+            printed->len = start;
+        at += len;
+    }
     return lines[0] != '\0';
 }
 
@@ -378,34 +425,38 @@ static int check_table(const struct source *source, int row)
         return tg_fail(source->msg, TG_INVALID,
                        "the definition of table %s exceeds 1 MiB with its partitions, enum labels "
                        "and defaults of added columns; reduce those (VACUUM FULL does so for "
-                       "defaults), or leave it out with --tables",
+                       "defaults, but blocks all queries of the table), or leave it out with "
+                       "--tables, which drops it in Tidegate",
                        name);
     return 0;
 }
 
 int source_check(struct source *source)
 {
+    struct buf printed = BUF_INIT, as_null = BUF_INIT;
     int err = source_query(source, "%s", SERVER_COMMANDS);
-    const bool server_lacks = print_commands(source_text(source, 0));
+    const bool server_lacks = print_commands(source_text(source, 0), &printed);
     bool table_lacks = false;
-    struct buf as_null = BUF_INIT;
 
     if (err == 0)
         err = source_read_tables(source, 0);
     for (int i = 0; err == 0 && i < PQntuples(source->result); i++) {
         if (PQgetisnull(source->result, i, LISTED_OBSTACLE)) {
-            table_lacks |= print_commands(PQgetvalue(source->result, i, LISTED_COMMANDS));
+            table_lacks |= print_commands(PQgetvalue(source->result, i, LISTED_COMMANDS), &printed);
             buf_append_str(&as_null, PQgetvalue(source->result, i, LISTED_GENERATED));
             err = check_table(source, i);
         }
     }
     TG_CHECK_MEMORY(buf_cstr(&as_null) != NULL);
     if (err == 0 && (server_lacks || table_lacks))
-        err = tg_fail(source->msg, TG_INVALID,
-                      "PostgreSQL lacks settings or privileges; run the commands above as a "
-                      "superuser in database %s%s",
-                      PQdb(source->conn),
-                      server_lacks ? "" : ", or select other tables with --tables");
+        err = tg_fail(
+            source->msg, TG_INVALID,
+            "PostgreSQL lacks settings or privileges; run the commands above as a "
+            "superuser in database %s%s",
+            PQdb(source->conn),
+            server_lacks
+                ? ""
+                : ", or leave those tables out with --tables, which drops them in Tidegate");
     if (err == 0 && as_null.len > 0) {
         fprintf(stderr, "--as-null '%s'\n", as_null.data + 1);
         err =
@@ -414,6 +465,7 @@ int source_check(struct source *source)
                     "mirror their tables without them",
                     as_null.data + 1);
     }
+    buf_close(&printed);
     buf_close(&as_null);
     return err;
 }
@@ -533,6 +585,8 @@ int source_await_slot(struct source *source)
         if (err != 0 || PQntuples(source->result) == 0)
             return err;
     }
-    return tg_fail(source->msg, TG_BUSY, "slot %s is in use by PostgreSQL's process %s",
+    return tg_fail(source->msg, TG_BUSY,
+                   "slot %s is in use by PostgreSQL's process %s; stop the client that "
+                   "pg_stat_replication shows for it, if that is a mirror",
                    source_text(source, 0), source_text(source, 1));
 }

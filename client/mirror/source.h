@@ -12,6 +12,9 @@
 #define LSN_FORMAT     "%X/%X"
 #define LSN_PARTS(lsn) (unsigned)((lsn) >> 32), (unsigned)(lsn)
 
+/* Starts the comment on a publication that a mirror has created. The stamp follows. */
+#define OWN_COMMENT "tidegate mirror "
+
 /* What the position table remembers of the flags. Queries see the settings as tidegate.NAME. */
 enum {
     SETTING_SLOT,

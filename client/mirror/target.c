@@ -84,8 +84,8 @@ static int parse_outcome(const struct http_reply *reply, const char *field, stru
     const struct json_value *root = json_doc_root(*doc);
     if (client_json_uint(root, "NumberFilteredRows") > 0)
         return tg_fail(msg, TG_DATA_QUALITY,
-                       "rows were refused, which %s lists; change them in PostgreSQL, or use "
-                       "--as-text or --as-null",
+                       "rows were refused, which %s lists; change them in PostgreSQL, or name the "
+                       "column in --as-text, or in --as-null, which leaves out all its values",
                        client_json_str(root, "ErrorURL", "the console"));
     return strcmp(client_json_str(root, field, ""), "Success") == 0
                ? 0

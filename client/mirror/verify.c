@@ -62,7 +62,9 @@ static int compare(struct mirror *m, const struct mirror_table *table, bool *is_
     for (uint32_t i = 0; source.rows == stored.rows && i < d->count; i++)
         if (source.columns[i] != stored.columns[i])
             printf(", column %s", d->columns[i].name);
-    puts(*is_equal ? "" : "; drop the table in Tidegate to have it copied again");
+    puts(*is_equal
+             ? ""
+             : "; drop the table in Tidegate to have it copied again, which loses its history");
     return 0;
 }
 
