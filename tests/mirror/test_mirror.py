@@ -19,7 +19,7 @@ import pytest
 import iceberg_table
 import tide
 from mirrored import Mirrored
-from postgres_server import PROGRAMS, Postgres
+from postgres_server import Postgres
 
 # Stored outside the row, so that updates of other columns omit it.
 LARGE = "(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 200))"
@@ -67,18 +67,6 @@ PARTITIONED = """CREATE TABLE p (k int PRIMARY KEY, v text) PARTITION BY RANGE (
     INSERT INTO p VALUES (1, 'a'), (11, 'b')"""
 NEW_PARTITION = "CREATE TABLE p2 PARTITION OF p FOR VALUES FROM (20) TO (30)"
 WRITE = "UPDATE t SET k = k + 10 WHERE k = (SELECT min(k) FROM t)"
-
-
-@pytest.fixture(scope="module", params=PROGRAMS, ids="pg{}".format)
-def postgres(request):
-    with contextlib.closing(Postgres(request.param)) as server:
-        yield server
-
-
-@pytest.fixture(scope="module")
-def node():
-    with tide.Cluster() as started:
-        yield started
 
 
 @contextlib.contextmanager
@@ -459,11 +447,57 @@ def test_table_of_another_owner(m):
     m.source(TABLE, PARTITIONED, f"CREATE USER {m.db} REPLICATION")
     m.source(f"GRANT CREATE ON DATABASE {m.db} TO {m.db}; ALTER TABLE t OWNER TO {m.db}")
     m.url = m.postgres.url(m.db, m.db)
-    *commands, error = m.run("--once", status=1).splitlines()
-    assert "--tables" in error and all("public.p" in command for command in commands)
     assert "copied table t" in m.run("--once", "--tables", "t")
+    *commands, error = m.run("--once", "--tables", "*", status=1).splitlines()
+    assert "--tables" in error and all("public.p" in command for command in commands)
     m.source(*commands)
     assert m.sync("--tables", "*") == {"p"}
+
+
+ROLES = {
+    "plain": "SELECT",
+    "no_inherit": "ALTER ROLE {reader} NOINHERIT",
+    "owner_is_member": "GRANT {reader} TO {app}",
+    "superuser": "ALTER ROLE {app} SUPERUSER",
+    "database_owner": "ALTER DATABASE {db} OWNER TO {app}; ALTER TABLE t OWNER TO pg_database_owner",
+}
+
+
+@pytest.mark.parametrize("roles", ROLES)
+def test_printed_commands_leave_the_application_working(m, roles):
+    app, reader = f"{m.db}_app", f"{m.db}_reader"
+    m.source(f"CREATE USER {app}; CREATE USER {reader}; GRANT CREATE ON SCHEMA public TO {app}")
+    m.source(f"SET ROLE {app}; {TABLE}; {PARTITIONED}; ALTER TABLE t REPLICA IDENTITY FULL")
+    if m.postgres.version >= 18:
+        m.source("ALTER TABLE t ADD g int GENERATED ALWAYS AS (k) STORED")
+    m.source(ROLES[roles].format(app=app, reader=reader, db=m.db))
+    m.url = m.postgres.url(m.db, reader)
+    *commands, _ = m.run("--once", status=1).splitlines()
+    m.source(*commands)
+    for column in "xy":
+        m.source(f"SET ROLE {app}; {WRITE}; UPDATE p SET k = k + 1; ALTER TABLE t ADD {column} int")
+        m.sync()
+    assert not m.source(
+        f"SELECT 1 FROM pg_roles WHERE rolsuper AND pg_has_role('{reader}', oid, 'MEMBER')"
+    )
+
+
+def test_printed_commands_keep_a_hostile_name_whole(m):
+    names = {"a\nb", "a\nDROP TABLE t; --"}
+    m.source(TABLE, *(f'CREATE TABLE "{name}" (k int PRIMARY KEY)' for name in sorted(names)[::-1]))
+    m.source(f"CREATE USER {m.db}")
+    m.url = m.postgres.url(m.db, m.db)
+    m.source(m.run("--once", status=1).rpartition("tidegate: ")[0])
+    assert published(m) == names | {"t"}
+
+
+def test_publication_of_others_is_neither_dropped_nor_advised_on(m):
+    m.source(TABLE, "CREATE PUBLICATION theirs FOR TABLE t WHERE (k > 1)")
+    m.source("SELECT pg_create_logical_replication_slot('theirs', 'pgoutput')")
+    for flag in "--drop", "--once":
+        [error] = m.run(flag, "--slot", "theirs", status=1).splitlines()
+        assert "belongs to another database or program" in error
+    m.source("SELECT pg_drop_replication_slot('theirs')", "DROP PUBLICATION theirs")
 
 
 def test_slot_and_publication_of_others_stay(m):
@@ -694,6 +728,7 @@ def test_printed_commands_suffice(postgres, node):
         )
         m.url = server.url(m.db, "app:hunter2")
         *commands, _ = m.run("--once", status=1).splitlines()
+        assert any("BYPASSRLS; -- ends all row security" in command for command in commands)
         assert [m.db] not in node.sql("SHOW DATABASES")["data"]
         m.source(*commands)
         server.kill()
