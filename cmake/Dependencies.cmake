@@ -6,11 +6,15 @@ find_package(PkgConfig REQUIRED)
 include(CheckSymbolExists)
 set(missing "")
 
-# Sets PINNED_<name> to each version.
-file(STRINGS "${CMAKE_SOURCE_DIR}/scripts/pins.txt" pins REGEX "^[a-z.]+ +version ")
+# Sets PINNED_<name> to each version, and PINNED_<name>_system and PINNED_<name>_below to the limits.
+file(STRINGS "${CMAKE_SOURCE_DIR}/scripts/pins.txt" pins REGEX "^[a-z.]+ +(version|system|below) ")
 foreach(pin IN LISTS pins)
-  string(REGEX MATCH "^([a-z.]+) +version +(.*)" pin "${pin}")
-  set(PINNED_${CMAKE_MATCH_1} "${CMAKE_MATCH_2}")
+  string(REGEX MATCH "^([a-z.]+) +([a-z]+) +(.*)" pin "${pin}")
+  if("${CMAKE_MATCH_2}" STREQUAL "version")
+    set(PINNED_${CMAKE_MATCH_1} "${CMAKE_MATCH_3}")
+  else()
+    set(PINNED_${CMAKE_MATCH_1}_${CMAKE_MATCH_2} "${CMAKE_MATCH_3}")
+  endif()
 endforeach()
 
 # Defines dep_<name> from a pkg-config module.
@@ -24,11 +28,13 @@ macro(tidegate_pkg name module)
   endif()
 endmacro()
 
-# Defines dep_<name> from a static library and headers in TIDEGATE_DEPS.
+# Defines dep_<name> from a static library and headers in TIDEGATE_DEPS. Further arguments are the
+# libraries that it needs.
 function(tidegate_built name)
-  add_library(dep_${name} INTERFACE)
+  add_library(dep_${name} STATIC IMPORTED GLOBAL) # so that it precedes what it needs when linking
+  set_target_properties(dep_${name} PROPERTIES IMPORTED_LOCATION "${TIDEGATE_DEPS}/lib/lib${name}.a")
   target_include_directories(dep_${name} SYSTEM INTERFACE "${TIDEGATE_DEPS}/include")
-  target_link_libraries(dep_${name} INTERFACE "${TIDEGATE_DEPS}/lib/lib${name}.a" ${ARGN})
+  target_link_libraries(dep_${name} INTERFACE ${ARGN})
 endfunction()
 
 # Defines dep_<name> by header and library name, for packages without a usable .pc file.
@@ -45,7 +51,6 @@ macro(tidegate_found name header)
 endmacro()
 
 tidegate_pkg(uv libuv)
-tidegate_pkg(lmdb lmdb)
 # Debian 13's msgpack-c.pc names a relative include directory, which CMake rejects.
 tidegate_found(msgpack msgpack.h msgpack-c msgpackc)
 tidegate_pkg(lz4 liblz4)
@@ -56,7 +61,6 @@ tidegate_pkg(crypto libcrypto)
 tidegate_pkg(ssl libssl)
 tidegate_pkg(curl libcurl)
 tidegate_pkg(expat expat)
-tidegate_pkg(rdkafka rdkafka>=2.0.2)
 tidegate_pkg(edit libedit)
 tidegate_pkg(pq libpq)
 tidegate_pkg(pcre2 libpcre2-8)
@@ -122,6 +126,22 @@ endif()
 target_link_libraries(dep_raft INTERFACE dep_uv dep_lz4)
 if(NOT raft_version VERSION_EQUAL PINNED_raft)
   list(APPEND missing "raft in exactly version ${PINNED_raft} (found \"${raft_version}\")")
+endif()
+
+if(EXISTS "${TIDEGATE_DEPS}/lib/liblmdb.a")
+  tidegate_built(lmdb)
+else()
+  unset(pc_lmdb_FOUND CACHE) # the system may have been upgraded since the last run
+  tidegate_pkg(lmdb lmdb>=${PINNED_lmdb_system})
+  if(pc_lmdb_FOUND AND pc_lmdb_VERSION VERSION_GREATER_EQUAL PINNED_lmdb_below)
+    list(APPEND missing "a 0.9 release of LMDB, for the stored format (found ${pc_lmdb_VERSION})")
+  endif()
+endif()
+
+if(EXISTS "${TIDEGATE_DEPS}/lib/librdkafka.a")
+  tidegate_built(rdkafka dep_ssl dep_crypto dep_zlib dep_lz4 dep_zstd dep_xxhash m)
+else()
+  tidegate_pkg(rdkafka rdkafka>=${PINNED_rdkafka_system})
 endif()
 
 if(EXISTS "${TIDEGATE_DEPS}/lib/libyyjson.a")

@@ -37,6 +37,8 @@ COMPILED_IN = {
     "raft": "/usr/include/raft.h",
     "nanoarrow": "/usr/include/nanoarrow/nanoarrow.h",
     "flatcc": "/usr/lib/*/libflatccrt.a",
+    "lmdb": None,
+    "rdkafka": None,
     "yyjson": None,
     "inih": None,
     "llhttp": "/usr/*/llhttp.h",

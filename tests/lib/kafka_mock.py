@@ -38,6 +38,9 @@ class Broker:
             assert call("conf_set", conf, name, value, *error) == 0
         self.producer = call("new", PRODUCER, conf, *error, returns=Handle)
         self.mock = call("handle_mock_cluster", self.producer, returns=Handle)
+        # The mock is the system's. From ListOffsets version 4 on, that of librdkafka 2.0 sends a
+        # response in which a client finds only the first partition.
+        assert call("mock_set_apiversion", self.mock, LIST_OFFSETS, 0, 3) == 0
         self.address = call("mock_cluster_bootstraps", self.mock, returns=c_char_p).decode()
 
     def close(self):

@@ -25,6 +25,7 @@ check_contents() {
     grep -o 'upstream=[^"]*' $bill | sed 's/^upstream=/    /; s/%40/=/; s/%3A/:/g; s/%2B/+/g' |
         { ! grep -vxFf share/doc/tidegate/SOURCES.txt; }
     grep -q '^    raft[ =]' share/doc/tidegate/SOURCES.txt
+    grep -Eq '^    (rdkafka |librdkafka=)' share/doc/tidegate/SOURCES.txt
     # Even a minimal system has some of the libraries. Only those of glibc may be used.
     ldd bin/* | grep ' => ' | grep -vF " => $home/" |
         { ! grep -vE '^\slib(c|dl|m|pthread|resolv|rt)\.so'; }

@@ -23,7 +23,7 @@ struct guarded_map {
 static struct guarded_map maps[LMDB_GUARD_MAPS_MAX];
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static bool installed;
-static uintptr_t code_base; /* LMDB's text segment, if it is a shared library */
+static uintptr_t code_base; /* of LMDB's machine code */
 static size_t code_len;
 
 const char lmdb_guard_advice[] =
@@ -58,13 +58,23 @@ static void on_crash(const struct crash *crash)
     }
 }
 
-/* Finds the shared object that contains LMDB. */
+/* The linker's bounds of the section in which scripts/build-libraries puts the pinned LMDB's code.
+ * Both are NULL with a shared library. */
+extern const char __start_lmdb_text[] __attribute__((weak));
+extern const char __stop_lmdb_text[] __attribute__((weak));
+
+/* Finds LMDB's code: its section of this program, or else its shared object. */
 static int find_code(struct dl_phdr_info *object, size_t size, void *data)
 {
     uintptr_t wanted = (uintptr_t)mdb_env_create;
 
     (void)size;
     (void)data;
+    if (__start_lmdb_text != NULL) {
+        code_base = (uintptr_t)__start_lmdb_text;
+        code_len = (uintptr_t)__stop_lmdb_text - code_base;
+        return 1;
+    }
     for (unsigned i = 0; i < object->dlpi_phnum; i++) {
         uintptr_t base = object->dlpi_addr + object->dlpi_phdr[i].p_vaddr;
 

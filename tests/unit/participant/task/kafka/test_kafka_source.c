@@ -246,9 +246,24 @@ static void test_only_a_backlog_is_charged(void **state)
     assert_int_equal(offset, MESSAGES);
 }
 
+/* Setting builtin.features fails for a feature that librdkafka was built without. */
+static void test_library_has_logins_and_compressions(void **state)
+{
+    const char *features = "ssl,sasl_plain,sasl_scram,sasl_oauthbearer,gzip,snappy,lz4,zstd";
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    char reason[TG_ERRMSG_MAX] = "";
+
+    (void)state;
+    rd_kafka_conf_set(conf, "builtin.features", features, reason, sizeof reason);
+    rd_kafka_conf_destroy(conf);
+    assert_string_equal(reason, "");
+    assert_true(rd_kafka_version() >= 0x020601ff); /* for SCRAM with Kafka 4 */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_library_has_logins_and_compressions),
         cmocka_unit_test_setup_teardown(test_reused_client_starts_at_the_given_offset, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_only_a_backlog_is_charged, setup, teardown),
