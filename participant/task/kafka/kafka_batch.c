@@ -263,7 +263,7 @@ static int keep_spare(struct partition_state *p, const rd_kafka_message_t *messa
     return 0;
 }
 
-/* Offsets do not identify a log, and librdkafka 2.0 exposes no topic id. So this reads a known message
+/* Offsets do not identify a log, and a fetched message has no topic id. So this reads a known message
  * again, after the batch: if it is unchanged, the batch continues what was loaded before. New spares
  * are read before that check, which thus shows that they are from the same log too. Failing to read
  * them does not fail the batch. */

@@ -17,6 +17,7 @@ static const char *const DEFAULTS[][2] = {
     {"enable.auto.offset.store", "false"},
     {"allow.auto.create.topics", "false"},
     {"enable.partition.eof", "true"},
+    {"enable.metrics.push", "false"},
     {"check.crcs", "true"},
     {"ssl.endpoint.identification.algorithm", "https"},
     /* Memory: one queue for all partitions, plus one response from each broker. A queued message takes
@@ -25,7 +26,8 @@ static const char *const DEFAULTS[][2] = {
     {"queued.max.messages.kbytes", "8192"},
     {"fetch.max.bytes", "1048576"},
     {"receive.message.max.bytes", "67108864"},
-    {"fetch.wait.max.ms", "100"}, /* an idle fetch delays the next request to its broker */
+    {"fetch.wait.max.ms", "100"},     /* an idle fetch delays the next request to its broker */
+    {"fetch.queue.backoff.ms", "10"}, /* the default allows one full queue per second */
     {"reconnect.backoff.max.ms", "2000"},
     {"socket.keepalive.enable", "true"},
 };
@@ -116,7 +118,6 @@ static int configure(struct kafka_client *client, rd_kafka_conf_t *conf, struct 
     if (err == 0 && properties_get(source, "property.ssl.ca.pem") == NULL &&
         bundle_ca_file() != NULL)
         err = set(conf, "ssl.ca.location", bundle_ca_file(), msg);
-    client->needs_waking = set(conf, "fetch.queue.backoff.ms", "10", NULL) != 0;
     rd_kafka_conf_set_opaque(conf, client);
     rd_kafka_conf_set_error_cb(conf, on_error);
     rd_kafka_conf_set_log_cb(conf, on_log);
@@ -175,18 +176,6 @@ int kafka_client_poll(struct kafka_client *client, struct tg_errmsg *msg)
         client->err = 0;
     pthread_mutex_unlock(&client->lock);
     return err;
-}
-
-/* Before librdkafka 2.2, a broker's thread sleeps for up to a second once the queue is full, which would
- * limit a task to one queue of messages per second. Setting the same credentials again wakes it. */
-void kafka_client_wake(struct kafka_client *client)
-{
-    if (!client->needs_waking)
-        return;
-    const char *user = properties_get(&client->source, "property.sasl.username");
-    const char *password = properties_get(&client->source, "property.sasl.password");
-    rd_kafka_error_destroy(rd_kafka_sasl_set_credentials(client->handle, user != NULL ? user : "",
-                                                         password != NULL ? password : ""));
 }
 
 int kafka_error_code(rd_kafka_resp_err_t error)

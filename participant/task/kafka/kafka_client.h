@@ -17,7 +17,6 @@ struct kafka_client {
     /* Private. */
     struct properties source;
     const struct host_policy *hosts;
-    bool needs_waking;
     pthread_mutex_t lock; /* guards the rest, which librdkafka's threads also set */
     int err;
     struct tg_errmsg error;
@@ -36,8 +35,6 @@ void kafka_client_close(struct kafka_client *client);
 /* Returns 0, TG_UNREACHABLE if a connection has failed since the last call (librdkafka reconnects by
  * itself), or for good TG_DENIED or TG_REFUSED. Sets `msg` only with an error. */
 int kafka_client_poll(struct kafka_client *client, struct tg_errmsg *msg);
-/* Call after emptying a queue, so that fetching continues at once. */
-void kafka_client_wake(struct kafka_client *client);
 /* Our code for an error of librdkafka: TG_UNREACHABLE if a retry may help. */
 int kafka_error_code(rd_kafka_resp_err_t error);
 

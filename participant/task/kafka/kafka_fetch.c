@@ -84,10 +84,8 @@ static int refill(struct kafka_fetch *fetch, struct tg_errmsg *msg)
     /* Waiting for a full array would let it hold more bytes than the queue may. */
     fetch->count =
         rd_kafka_consume_batch_queue(fetch->queue, 0, fetch->messages, KAFKA_FETCH_MESSAGES);
-    if (fetch->count <= 0) {
-        kafka_client_wake(fetch->client);
+    if (fetch->count <= 0)
         fetch->count = rd_kafka_consume_batch_queue(fetch->queue, WAIT_MS, fetch->messages, 1);
-    }
     return 0;
 }
 
