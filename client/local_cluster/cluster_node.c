@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/pidfd.h>
 #include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -101,6 +101,17 @@ static bool is_exiting(const struct cluster_node *node)
            ((signals & 1u << (SIGKILL - 1)) != 0 || strstr(status, "\nVmSize:") == NULL);
 }
 
+/* glibc has wrappers for these two system calls only since 2.36. */
+static int sys_pidfd_open(pid_t pid)
+{
+    return (int)syscall(SYS_pidfd_open, pid, 0);
+}
+
+static int sys_pidfd_send_signal(int fd, int number)
+{
+    return (int)syscall(SYS_pidfd_send_signal, fd, number, NULL, 0);
+}
+
 /* A pidfd becomes readable once all threads have exited and their files are closed. */
 static bool poll_exit(int fd, int timeout_ms)
 {
@@ -120,7 +131,7 @@ bool cluster_node_is_running(const struct cluster *cluster, const struct cluster
 
     if (!is_exiting(node))
         return running && kill((pid_t)node->pid, 0) == 0;
-    int fd = pidfd_open((pid_t)node->pid, 0);
+    int fd = sys_pidfd_open((pid_t)node->pid);
     if (fd >= 0) {
         poll_exit(fd, CLUSTER_KILL_MS);
         close(fd);
@@ -132,7 +143,7 @@ bool cluster_node_is_running(const struct cluster *cluster, const struct cluster
  * against pid reuse. */
 static int open_pidfd(const struct cluster *cluster, const struct cluster_node *node)
 {
-    int fd = node->pid > 1 ? pidfd_open((pid_t)node->pid, 0) : -1;
+    int fd = node->pid > 1 ? sys_pidfd_open((pid_t)node->pid) : -1;
 
     if (fd >= 0 && !cluster_node_is_running(cluster, node)) {
         close(fd);
@@ -166,10 +177,10 @@ int cluster_node_stop(const struct cluster *cluster, struct cluster_node *node, 
 
     *killed = false;
     if (fd >= 0) {
-        pidfd_send_signal(fd, SIGTERM, NULL, 0);
+        sys_pidfd_send_signal(fd, SIGTERM);
         if (!wait_exit(fd, node, CLUSTER_STOP_MS)) {
             *killed = true;
-            pidfd_send_signal(fd, SIGKILL, NULL, 0);
+            sys_pidfd_send_signal(fd, SIGKILL);
             if (!wait_exit(fd, node, CLUSTER_KILL_MS))
                 err = tg_fail(msg, TG_IO, "%s (pid %ld) did not exit after SIGKILL", node->name,
                               node->pid);
@@ -189,7 +200,7 @@ int cluster_node_kill(const struct cluster *cluster, struct cluster_node *node,
 
     if (fd < 0)
         return tg_fail(msg, TG_NOT_FOUND, "%s is not running", node->name);
-    if (pidfd_send_signal(fd, SIGKILL, NULL, 0) != 0 || !wait_exit(fd, node, CLUSTER_KILL_MS))
+    if (sys_pidfd_send_signal(fd, SIGKILL) != 0 || !wait_exit(fd, node, CLUSTER_KILL_MS))
         err = tg_fail(msg, TG_IO, "could not kill %s (pid %ld)", node->name, node->pid);
     close(fd);
     if (err == 0)
