@@ -5,6 +5,7 @@ import hashlib
 import io
 import os
 import platform
+import re
 import shutil
 import subprocess
 import tarfile
@@ -20,8 +21,8 @@ import tide
 
 pytestmark = pytest.mark.unsanitized
 
-TOOLS = """ar as cat cc chmod cp curl cut dirname env find flock grep gzip ld ln mkdir mktemp mv
-    nproc pkg-config realpath rm sed sha256sum sort tail tar tr uname xargs"""
+TOOLS = """ar as cat cc chmod cp curl cut dirname env find flock getconf grep gzip ld ln mkdir
+    mktemp mv nproc pkg-config realpath rm sed sha256sum sort tail tar tr uname xargs"""
 PACKAGES = """
 build  lemon       lemon                  lemon
 build  libuv.pc    libuv1-dev             libuv-devel
@@ -65,6 +66,7 @@ class System:
 
     def programs(self, scripts):
         for name, script in scripts.items():
+            (self.home / "bin" / name).unlink(missing_ok=True)  # may link to the real program
             (self.home / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
             (self.home / "bin" / name).chmod(0o755)
 
@@ -132,6 +134,32 @@ def test_installs_only_what_is_missing(system, manager, names):
     assert {"apt": "--no-remove", "dnf": "--setopt=obsoletes=False"}[manager] in install
     assert system.run("setup") == ""
     assert (system.home / "calls").read_text() == calls
+
+
+@pytest.mark.parametrize(
+    ("program", "script", "reason"),
+    [
+        ("uname", "echo Darwin", "this is Darwin"),
+        ("getconf", "exit 1", "another C library"),
+        ("getconf", "echo glibc 2.9", "has glibc 2.9"),
+        ("getconf", '[ "$1" = LONG_BIT ] && echo 32 || echo glibc 2.34', "64-bit"),
+        ("cmake", "echo cmake version 3.22.1", "bin/cmake is version 3.22.1"),
+    ],
+)
+def test_unfit_system_is_refused_before_any_change(system, program, script, reason):
+    system.programs(MANAGERS["apt"] | {program: script})
+    assert reason in system.run("setup", status=1)
+    assert not (system.home / "calls").exists()
+
+
+def test_old_cmake_is_not_installed_with_dnf(system):
+    (system.home / "scripts/packages.txt").write_text("build cmake cmake cmake\n")
+    query = '[ "$2" != repoquery ] || { echo 3.22.2; echo 3.9.0; exit; }; '
+    system.programs(MANAGERS["dnf"] | {"dnf": query + INSTALL})
+    assert "dnf offers version 3.22.2" in system.run("setup", status=1)
+    assert not (system.home / "calls").exists()
+    system.programs({"cmake": "echo cmake version 4.0.0"})
+    system.run("setup")
 
 
 class Debian:
@@ -205,6 +233,16 @@ def test_conflicting_package_is_refused_or_unpacked(system, debian):
     launcher = system.home / "build/deps/bin/client"
     assert subprocess.check_output([launcher, "a b"]) == b"from the library\na b\n"
     assert debian.setup(row) == "" and debian.installed() == before
+
+
+def test_old_cmake_is_not_installed_with_apt(debian):
+    least = re.search(r"required\(VERSION (\d+\.\d+)", (tide.SOURCE / "CMakeLists.txt").read_text())
+    debian.publish("cmake", "3.22.1-1")
+    refusal = debian.setup("build cmake cmake -", status=1)
+    assert f"CMake {least[1]} or newer is required, but apt offers version 3.22.1\n" in refusal
+    assert debian.installed() == ""
+    debian.publish("cmake", f"{least[1]}.0-1")
+    assert debian.setup("build cmake cmake -") == "setup: installing cmake\n"
 
 
 def test_dependencies_and_upgrades_are_listed(debian):
@@ -318,14 +356,15 @@ def test_second_layout_of_a_release(system, url):
     assert system.run("build-libraries") == ""
 
 
-def test_source_package_and_offline_build(system, url):
+@pytest.mark.parametrize("suite", ["stable", "sid"])
+def test_source_package_and_offline_build(system, url, suite):
     (system.home / "www/pool/universe").mkdir(parents=True)
     system.publish("yyjson.orig", LIBRARY)
     (system.home / "www/yyjson.orig").rename(system.home / "www/pool/universe/yyjson.orig")
     system.pin(f"{url}/gone", "apt:yyjson.orig")
     system.programs(
         {
-            "apt-get": f"echo stable {url}/pool/main; echo stable {url}/pool/universe",
+            "apt-get": f"echo {suite} {url}/pool/main; echo {suite} {url}/pool/universe",
             "apt-helper": 'curl -sSf "$4" -o "$5"',
         }
     )
@@ -393,6 +432,26 @@ def test_system_library_is_used_if_it_fits(system, name, version, static, fits):
     assert fits or f"could not get the source of {name}" in output
 
 
+@pytest.mark.parametrize(
+    ("name", "fitting", "unfit"),
+    [
+        ("lmdb", ["0.9.24", "0.9.35"], ["0.9.23", "0.9.70", "0.9.90", "1.0.2"]),
+        ("rdkafka", ["2.6.1", "2.16.0"], ["2.0.2", "2.6.0"]),
+    ],
+)
+def test_versions_that_the_real_pins_accept(system, name, fitting, unfit):
+    rows = re.findall(
+        rf"(?m)^{name} +(?!from)\w.*\n", (tide.SOURCE / "scripts/pins.txt").read_text()
+    )
+    (system.home / "scripts/pins.txt").write_text("".join(rows))
+    for version in fitting:
+        system.module(name, version)
+        assert system.run("build-libraries") == ""
+    for version in unfit:
+        system.module(name, version)
+        assert f"could not get the source of {name}" in system.run("build-libraries", status=1)
+
+
 @pytest.mark.slow
 @pytest.mark.parquet
 def test_build_commands(tmp_path):
@@ -415,9 +474,16 @@ def test_build_commands(tmp_path):
 def test_cmake_names_everything_that_is_missing(system):
     system.module("raft", "0.18.0")
     system.module("libuv", "1.44.2")
+    system.module("lmdb", "0.9.31")
+    system.module("rdkafka", "2.6.0")
     command = ["cmake", "-S", tide.SOURCE, "-B", system.home, "-DTIDEGATE_DEPS=/absent"]
     env = os.environ | {"PKG_CONFIG_LIBDIR": str(system.home / "pc"), "PKG_CONFIG_PATH": ""}
     result = subprocess.run(command, env=env, capture_output=True, text=True)
     assert result.returncode != 0 and "libuv" not in result.stderr
-    for name in ("lmdb", "libzstd", "yyjson>=", 'found "0.18.0"'):
+    for name in ("rdkafka>=2.6.1", "libzstd", "yyjson>=", 'found "0.18.0"'):
         assert name in result.stderr
+    assert "lmdb" not in result.stderr.lower()
+    for version in ("0.9.70", "1.0.2"):  # the system is upgraded under the build directory
+        system.module("lmdb", version)
+        result = subprocess.run(command, env=env, capture_output=True, text=True)
+        assert f"release of LMDB, for the stored format (found {version})" in result.stderr
