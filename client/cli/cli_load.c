@@ -410,7 +410,7 @@ int cli_load(int argc, char **argv)
         {"parallel", 'j', CLI_UINT, &o->parallel, UPLOAD_THREADS_MAX, "N",
          "files sent at once (default 4)"},
         {"two-phase", 0, CLI_BOOL, &o->two_phase, 0, NULL, "precommit only; commit it with txn"},
-        {"table", 't', CLI_TEXT, &o->table, 0, "NAME", "with --db, instead of DB.TABLE; see above"},
+        {"table", 't', CLI_TEXT, &o->table, 0, "NAME", "with --db, instead of DB.TABLE"},
         {"raw", 0, CLI_BOOL, &f.raw, 0, NULL, "send a plain Stream Load, and detect nothing"},
         {"txn", 0, CLI_TEXT, &f.txn, 0, "ID", "with --raw: join an open transaction"},
         {"header", 'H', CLI_LIST, &f.headers, 0, "NAME:VALUE", "additional Stream Load header"},
@@ -422,8 +422,7 @@ int cli_load(int argc, char **argv)
         "If a file is ambiguous, it names the flag to give. It reports values that did not fit.\n"
         "Running the same command again loads nothing twice.\n\n"
         "With --raw, it streams one FILE as curl would, with Doris's defaults and any of the\n"
-        "server's formats, and prints the response. Without --label, each run loads it again.\n"
-        "--table implies --raw. That is deprecated: in 0.4, --table will only name the table.",
+        "server's formats, and prints the response. Without --label, each run loads it again.",
         flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
 
@@ -431,11 +430,6 @@ int cli_load(int argc, char **argv)
     int rc = cli_flags_parse(&usage, argc, argv, &args);
     if (rc != CLI_OK)
         return rc;
-    if (o->table != NULL && !f.raw)
-        fputs("warning: --table without --raw is deprecated; add --raw to keep sending a plain "
-              "Stream Load, because in 0.4 --table will only name the table\n",
-              stderr);
-    f.raw |= o->table != NULL;
     if (!cli_take_table(&args, 0, &f.connect, &o->table) || args.count == 0)
         return cli_usage_error(&usage, "expected DB.TABLE, or --db and a table in it, and a FILE");
     return load(&usage, &f, &args);

@@ -392,16 +392,13 @@ def test_raw_decides_however_the_table_is_named(tool, tmp_path):
     tool.c.sql("CREATE DATABASE d")
     tool.c.create_table("t", "k INT, v STRING")
     (tmp_path / "rows").write_text('1,"tea"\n')
-    names = ["d.t"], ["-Dd", "t"], ["-Dd", "d.t"]
+    names = ["d.t"], ["-Dd", "t"], ["-Dd", "d.t"], ["-Dd", "-tt"]
     for name in names:
         load(*name)
     assert tool.rows("t") == [[1, "tea"]]
-    for name in *names, ["-Dd", "-tt"]:
+    for name in names:
         assert load("--raw", *name).stderr == ""
-    deprecated = load("-Dd", "-tt", "--quiet")
-    assert json.loads(deprecated.stdout)["Status"] == "Success"
-    assert "deprecated; add --raw" in deprecated.stderr
-    assert tool.rows("t") == [[1, "tea"]] + 5 * [[1, '"tea"']]
+    assert tool.rows("t") == [[1, "tea"]] + 4 * [[1, '"tea"']]
 
 
 def test_names_that_columns_cannot_have(tool):
