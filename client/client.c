@@ -19,7 +19,6 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/doris_status.h"
-#include "common/base/err_legacy.h"
 #include "common/base/percent.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, PROBE_TIMEOUT_MS = 1000 };
@@ -609,7 +608,7 @@ static int read_cause(const struct http_reply *reply, struct tg_errmsg *msg)
     char name[32] = "";
 
     if (http_reply_header(reply, "X-Tidegate-Cause", name, sizeof name) != 0)
-        err_legacy_find_cause(0, msg);
+        return msg->cause;
     for (int cause = 1; cause < CAUSE_END; cause++)
         if (strcmp(name, tg_cause_name(cause)) == 0)
             msg->cause = cause;

@@ -30,7 +30,7 @@ def test_valid_tree():
     assert not errors(
         {
             "common/base/a.c": '#include <lz4.h>\n/*\n#include "client/a.h"\n*/\n',
-            "common/base/err_legacy.c": 'strstr(msg->text, "a");\n',
+            "common/base/raft_trace.c": 'strstr(msg->text, "a");\n',
             "common/base/b.c": 'strstr(message->db, "a");\nstrcmp(reason, old.text);\n',
             "common/base/long.c": "\n" * (tidy.FILE_LINES_MAX - 1),
             "client/a.c": '#include "common/base/a.h"\n' + function("a", "b"),
@@ -59,6 +59,9 @@ VIOLATIONS = {
     "keeps its old cause": {"client/a.c": 'snprintf(msg->text, 2, "a");\n'},
     "loses its cause": {"client/a.c": 'tg_fail(msg, err, "%s", p->msg.text);\n'},
     "moving it aside": {"client/a.c": 'puts("corrupt; empty its "\n    "data directory");\n'},
+    "level >= 4 does not name": {"client/a.c": "a = state->feature_level >= 4;\n"},
+    "4 > s(c)->feature_level does not name": {"client/a.c": "a = 4 > s(c)->feature_level;\n"},
+    "state_has(s, 4 does not name": {"client/a.c": "a = state_has(s, 4);\n"},
     "call cycle": {"client/a.c": function("a", "b"), "client/b.c": function("b", "a")},
     "calls r_record": {
         "client/a.c": function("a", "r_record"),

@@ -74,8 +74,14 @@ SCRIPT_SEARCH = re.compile(
     r"|\.test\([\w.]*(message|msg|reason)",
     re.I,
 )
-# They read the messages of 0.2.0, the prefixes of Doris's protocol, and the messages of libraries.
-MESSAGE_READERS = ("/err_legacy.c", "/doris_status.h", "/kafka_client.c", "/raft_trace.c")
+# They read the prefixes of Doris's protocol and the messages of libraries.
+MESSAGE_READERS = ("/doris_status.h", "/kafka_client.c", "/raft_trace.c")
+# A feature level that is compared with a number, or a number in the place of a named feature.
+BARE_LEVEL = re.compile(
+    r"feature_level\)?\s*(?:[<>]=?|[=!]=)\s*[1-9]"
+    r"|\b[1-9]\d*\s*(?:[<>]=?|[=!]=)\s*[\w.>()&-]*feature_level"
+    r"|\b(?:state_has|level_has|state_require_level)\([^,;]*,\s*\d"
+)
 
 
 def declared_modules(cmake):
@@ -127,6 +133,8 @@ def check_product_file(module, code, modules):
     for header in re.findall(r"^#include <(.+?)>", code, re.M):
         if not SYSTEM_HEADER.fullmatch(header) and not header.startswith(allowed):
             yield f"{module} does not list the library of <{header}> in CMakeLists.txt"
+    if found := BARE_LEVEL.search(code):
+        yield f"{found[0]} does not name its feature; see common/proto/feature.h"
     internals = r"\braft(\.|->)(legacy|trail|snapshot\.|configuration|leader_state|last_applied)"
     if not module.endswith("/libraft_compat") and (found := re.search(internals, code)):
         yield f"accesses {found[0]}; libraft internals belong in libraft_compat"

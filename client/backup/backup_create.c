@@ -8,8 +8,7 @@
  * its contents, and files are removed only by the command that has created the manifest. So neither a
  * crash nor a second command damages a file that a manifest lists.
  *
- * From feature level 3, the snapshot takes the holds, and tables are read by id. Below it, each table is
- * held and read by name, so one that loses its name meanwhile is missing from the backup. */
+ * The snapshot takes the holds. Tables are read by id, so they may be renamed meanwhile. */
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -26,9 +25,7 @@
 #include "formats/arrow/arrow_writer.h"
 
 enum {
-    HOLD_TTL_S = 3600,
-    RENEW_MS = 300 * 1000,
-    RENEW_BY_ID_MS = 10 * 1000,
+    RENEW_MS = 10 * 1000,
     SAVE_PAUSE_FACTOR = 20, /* writing the progress file takes at most this fraction of the time */
     SNAPSHOT_ATTEMPTS = 5
 };
@@ -59,7 +56,6 @@ struct creation {
     struct part *parts;
     size_t table_count, part_count;
     char hold[24];
-    bool by_id;
     _Atomic uint64_t bytes, rows, reused_rows; /* for the progress bar */
     pthread_mutex_t lock;                      /* guards the rest */
     struct backup_session session;
@@ -82,32 +78,7 @@ static int call(struct creation *c, const char *method)
 
 /* ---- Holds ---- */
 
-/* Where the version has expired, holds the latest instead, so that the next snapshot succeeds.
- * A table that refuses the hold is read without one. */
-static int hold_tables(struct creation *c)
-{
-    int result = 0;
-
-    for (size_t i = 0; i < c->table_count; i++) {
-        const struct json_value *table = c->tables[i].json;
-        const char *name = backup_text(table, "name");
-
-        c->session.db = c->tables[i].db;
-        backup_session_target(&c->session, name, "_hold?name=%s&ttl=%d&version=%" PRIu64, c->hold,
-                              HOLD_TTL_S, client_json_uint(table, "version"));
-        int err = call(c, "POST");
-        if (err == TG_EXPIRED) {
-            result = err;
-            backup_session_target(&c->session, name, "_hold?name=%s&ttl=%d", c->hold, HOLD_TTL_S);
-            err = call(c, "POST");
-        }
-        if (err != 0 && err != TG_REFUSED)
-            return tg_wrap(c->session.msg, err, "could not hold table %s.%s", c->session.db, name);
-    }
-    return result;
-}
-
-static int renew_by_id(struct creation *c, const char *more)
+static int renew_holds(struct creation *c, const char *more)
 {
     c->session.db = "";
     backup_session_target(&c->session, NULL, "_backup_hold?name=%s%s", c->hold, more);
@@ -117,14 +88,7 @@ static int renew_by_id(struct creation *c, const char *more)
 /* A hold that cannot be dropped expires. */
 static void release_holds(struct creation *c)
 {
-    int err = c->by_id ? renew_by_id(c, "&first_table=9223372036854775807") : 0;
-
-    for (size_t i = 0; !c->by_id && i < c->table_count && (err == 0 || err == TG_REFUSED); i++) {
-        c->session.db = c->tables[i].db;
-        backup_session_target(&c->session, backup_text(c->tables[i].json, "name"), "_hold?name=%s",
-                              c->hold);
-        err = call(c, "DELETE");
-    }
+    (void)renew_holds(c, "&first_table=9223372036854775807");
 }
 
 /* ---- The snapshot ---- */
@@ -159,10 +123,7 @@ static void list_tables(struct creation *c)
 static int request_snapshot(struct creation *c, const char *more)
 {
     c->session.db = c->options->db;
-    if (c->by_id)
-        backup_session_target(&c->session, NULL, "_backup?brief=true&hold=%s%s", c->hold, more);
-    else
-        backup_session_target(&c->session, NULL, "_backup");
+    backup_session_target(&c->session, NULL, "_backup?brief=true&hold=%s%s", c->hold, more);
     return backup_session_snapshot(&c->session, c->options->db[0] != '\0' ? "GET" : "POST");
 }
 
@@ -212,7 +173,7 @@ static int take_snapshot(struct creation *c)
     c->held_ms = now_ms();
     int err = request_snapshot(c, "");
 
-    if (err == TG_BUSY && c->by_id) /* a table without its replicas must not stop the others */
+    if (err == TG_BUSY) /* a table without its replicas must not stop the others */
         err = request_snapshot(c, "&skip_unsettled=true");
     if (err != 0 || (err = fetch_partitions(c)) != 0)
         return c->options->db[0] != '\0'
@@ -220,7 +181,7 @@ static int take_snapshot(struct creation *c)
                    : tg_wrap(c->session.msg, err, "could not back up the cluster");
     c->snapshot = json_doc_root(c->doc);
     list_tables(c);
-    return c->by_id ? 0 : hold_tables(c);
+    return 0;
 }
 
 /* Only the same user in the same cluster finds the holds of the interrupted run. */
@@ -228,10 +189,10 @@ static int choose_snapshot(struct creation *c)
 {
     int err = TG_EXPIRED;
 
-    if (c->by_id && c->progress.doc != NULL &&
+    if (c->progress.doc != NULL &&
         strcmp(backup_text(c->progress.snapshot, "database"), c->options->db) == 0 &&
         sscanf(backup_text(json_doc_root(c->progress.doc), "hold"), "%23[-0-9a-z]", c->hold) == 1)
-        err = renew_by_id(c, "&required=true");
+        err = renew_holds(c, "&required=true");
     if (err == 0) {
         c->options->notice("resuming the interrupted backup, as of its instant");
         c->snapshot = c->progress.snapshot;
@@ -282,9 +243,9 @@ static int tick(struct creation *c, struct backup_worker *w)
         return 0;
     const __uint128_t total = MAX(c->expected_rows, rows + reused) - reused;
     c->options->progress(c->bytes, rows > 0 ? (uint64_t)(c->bytes * total / rows) : 0);
-    if (now_ms() - c->held_ms >= (c->by_id ? RENEW_BY_ID_MS : RENEW_MS)) {
+    if (now_ms() - c->held_ms >= RENEW_MS) {
         c->held_ms = now_ms();
-        err = c->by_id ? renew_by_id(c, "") : hold_tables(c);
+        err = renew_holds(c, "");
     }
     if (err == 0 || err == TG_EXPIRED)
         err = c->has_unsaved && now_ms() >= c->save_ms ? save(c, c->hold) : 0;
@@ -365,8 +326,7 @@ static int copy_labels(struct creation *c, struct backup_worker *w, struct part 
     while (first < client_json_uint(database, "next_txn")) {
         backup_session_target(s, NULL, "_labels?first_txn=%" PRIu64 "&time_us=%" PRIu64, first,
                               client_json_uint(c->snapshot, "time_us"));
-        if (c->by_id)
-            buf_printf(&s->target, "&database_id=%" PRIu64, client_json_uint(database, "id"));
+        buf_printf(&s->target, "&database_id=%" PRIu64, client_json_uint(database, "id"));
         int err = backup_session_call(s, "GET", slice_of(NULL, 0));
         if (err == 0 && client_json_uint(s->data, "next_txn") <= first)
             err = tg_fail(s->msg, TG_CORRUPT, "the response has no next_txn");
@@ -445,8 +405,8 @@ static int check_download(const struct download *d, const struct json_value *tab
         return err;
     if (d->schema_len == 0 || d->reader.in_stream || d->input.len > 0)
         return tg_fail(s->msg, TG_CLOSED, "the response is truncated");
-    /* Another table under this name would have the same version numbers, but not the same times.
-     * The time can be missing only from level 3, where the table is read by id. */
+    /* A version of another table can have the same number, but not the same time. The header is
+     * missing if the cluster no longer knows the time. */
     http_reply_header(reply, "X-Tidegate-As-Of", time, sizeof time);
     if (time[0] != '\0' && strtoull(time, NULL, 10) != client_json_uint(table, "version_us"))
         return tg_fail(s->msg, TG_CONFLICT, "it was replaced during the backup");
@@ -463,13 +423,8 @@ static int copy_partition(struct creation *c, struct backup_worker *w, struct pa
     backup_session_target(&w->session, p->files.table,
                           "_scan?format=arrow&version=%" PRIu64 "&for_backup=true",
                           client_json_uint(p->source->json, "version"));
-    if (c->by_id) {
-        buf_printf(target, "&table_id=%" PRIu64 "&partition_id=%" PRIu64, p->source->id,
-                   client_json_uint(p->partition, "id"));
-    } else if (backup_text(p->partition, "definition")[0] != '\0') {
-        buf_append_str(target, "&partitions=");
-        client_url_encode(backup_text(p->partition, "name"), target);
-    }
+    buf_printf(target, "&table_id=%" PRIu64 "&partition_id=%" PRIu64, p->source->id,
+               client_json_uint(p->partition, "id"));
     TG_CHECK_MEMORY(buf_cstr(target) != NULL);
     int err = client_download(w->session.client, buf_cstr(target), on_bytes, &d, &reply, &msg);
     if (d.err != 0)
@@ -667,15 +622,13 @@ int backup_create(struct client *client, const struct backup_options *options,
     struct tg_errmsg ignored;
     int err = read_earlier(&c, options->workers[0].base, msg);
 
-    if (err == 0)
-        err = backup_session_probe(&c.session, &c.by_id);
     if (err == 0 && (err = choose_snapshot(&c)) == 0)
         err = copy_parts(&c, &parts);
     c.session.msg = &ignored;
     c.session.is_hurried = true;
     if (c.has_unsaved)
         (void)save(&c, c.hold);
-    if (err == 0 || !c.by_id || c.snapshot == NULL) /* otherwise the next run needs them */
+    if (err == 0 || c.snapshot == NULL) /* otherwise the next run needs them */
         release_holds(&c);
     for (size_t i = 0; i < c.part_count; i++) {
         buf_close(&c.parts[i].files.entries);

@@ -50,7 +50,6 @@ struct restore {
     struct table_ids *ids;       /* of its tables, by `saved`; none if labels cannot have tables */
     size_t id_count;
     struct buf sql, file;
-    bool has_level_3;
     bool is_broken; /* the last error is not about one object */
     size_t tables_restored, tables_failed;
 };
@@ -156,25 +155,6 @@ static int restore_time_zone(struct restore *r, const char *current, size_t othe
     return err;
 }
 
-/* A proxy can refuse a route with the same status as an old cluster. s->msg has that refusal. */
-static int confirm_level_2(struct backup_session *s)
-{
-    static const char metric[] = "\ntidegate_feature_level ";
-    struct http_reply reply;
-    struct tg_errmsg ignored;
-    const int err = client_request(s->client, "GET", "/metrics", NULL, NULL, 0, &reply, &ignored);
-    const char *text = err == 0 ? buf_cstr(&reply.body) : NULL;
-    const char *line = text != NULL ? strstr(text, metric) : NULL;
-    const long level = line != NULL ? strtol(line + strlen(metric), NULL, 10) : 0;
-
-    http_reply_close(&reply);
-    if (level == 1 || level == 2)
-        return 0;
-    return tg_wrap(s->msg, TG_REFUSED,
-                   "could not start the restore: /metrics shows no feature level below 3, but "
-                   "POST /api/_backup_hold failed");
-}
-
 /* Backups before 0.3.0 have only next_txn, in each database. Their other ids are far below the margin
  * that the cluster adds. */
 static int skip_ids(struct restore *r)
@@ -182,19 +162,12 @@ static int skip_ids(struct restore *r)
     struct backup_session *s = &r->session;
     const struct json_value *counters =
         r->target_count > 0 ? r->targets[0].snapshot : r->manifest->snapshot;
-    int err = backup_session_probe(s, &r->has_level_3);
 
-    if (err == 0 && !r->has_level_3 && (err = confirm_level_2(s)) == 0)
-        r->options->notice(
-            "below feature level 3, this cluster may take the transaction ids and feed "
-            "tokens of another for its own; resume no client with them");
-    if (!r->has_level_3)
-        return err;
     backup_session_target(
         s, NULL, "_skip_ids?cluster=%" PRIu64 "&next_txn=%" PRIu64 "&next_object=%" PRIu64,
         client_json_uint(counters, "cluster"), client_json_uint(counters, "next_txn"),
         client_json_uint(counters, "next_object"));
-    err = backup_session_call(s, "POST", slice_of(NULL, 0));
+    const int err = backup_session_call(s, "POST", slice_of(NULL, 0));
     return err != 0 ? tg_wrap(s->msg, err, "could not start the restore") : 0;
 }
 
@@ -266,12 +239,8 @@ static int create_table(struct restore *r, const struct json_value *table)
     struct json_iter partitions;
     char replication[64] = "";
 
-    if (r->has_level_3 && backup_text(table, "record")[0] != '\0')
+    if (backup_text(table, "record")[0] != '\0')
         return import_table(r, table);
-    if (client_json_uint(table, "feature_level") >= 3) /* CREATE TABLE would omit those parts */
-        return tg_fail(r->session.msg, TG_UNSUPPORTED,
-                       "its definition needs feature level 3; upgrade all nodes, and remove "
-                       "hold_feature_level from the coordinators");
     if (r->options->replication > 0 || !follows_cluster(table))
         snprintf(replication, sizeof replication, "\"replication_num\" = \"%" PRIu64 "\", ",
                  replicas_of(r, table));
@@ -541,7 +510,7 @@ static int find_table_ids(struct restore *r)
     int err = backup_session_call(s, "GET", slice_of(NULL, 0));
     if (err != 0 || json_value_get(s->data, "tables") == NULL)
         return err;
-    backup_session_target(s, NULL, "_backup%s", r->has_level_3 ? "?brief=true" : "");
+    backup_session_target(s, NULL, "_backup?brief=true");
     if ((err = backup_session_snapshot(s, "GET")) != 0)
         return err;
     r->ids = tg_must_reallocarray(r->ids, json_value_count(saved) + 1, sizeof *r->ids);

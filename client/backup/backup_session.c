@@ -121,15 +121,6 @@ int backup_session_snapshot(struct backup_session *s, const char *method)
     return err;
 }
 
-int backup_session_probe(struct backup_session *s, bool *has_level_3)
-{
-    backup_session_target(s, NULL, "_backup_hold?name=none");
-    s->status = 0;
-    const int err = backup_session_call(s, "POST", slice_of(NULL, 0));
-    *has_level_3 = err == 0;
-    return s->status == 400 || s->status == 404 || s->status == 405 ? 0 : err;
-}
-
 int backup_session_sql(struct backup_session *s, struct buf *statement)
 {
     struct buf body = BUF_INIT;

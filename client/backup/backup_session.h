@@ -29,8 +29,6 @@ void backup_session_target(struct backup_session *s, const char *table, const ch
 int backup_session_call(struct backup_session *s, const char *method, struct slice body);
 /* The same for a _backup route, whose response may come in pieces. */
 int backup_session_snapshot(struct backup_session *s, const char *method);
-/* Finds out whether the cluster has the routes of feature level 3. s->db must be "". */
-int backup_session_probe(struct backup_session *s, bool *has_level_3);
 /* Whether the error means that no coordinator responds, so that it is not about one object. */
 bool backup_is_disconnected(int err);
 /* Runs an idempotent statement and frees its text. */

@@ -17,7 +17,7 @@ enum { NUMBER_BYTES = 24, VERSION_DIGITS_MAX = 14 /* longer numbers are times */
 
 struct revision {
     char version[NUMBER_BYTES];
-    char table_id[NUMBER_BYTES]; /* "" below feature level 3 */
+    char table_id[NUMBER_BYTES];
     char time[TIME_TEXT_SIZE];
     struct buf columns;         /* their names as a line of CSV, without its end */
     bool has_columns;           /* that line is complete */

@@ -14,7 +14,7 @@
 enum { NAME_BYTES = 64, VARIABLE_BYTES = NAME_BYTES + CLUSTER_DIR_BYTES };
 
 /* The options that the directory decides. */
-static const char layout[] = " coordinator_id participant_id data_dir coordinators bootstrap join "
+static const char layout[] = " participant_id data_dir coordinators bootstrap "
                              "rejoin http_port rpc_port raft_port mysql_port thrift_port ";
 /* Those on which the nodes must agree, although they may be started from different shells. */
 static const char network[] =

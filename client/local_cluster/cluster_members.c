@@ -72,10 +72,10 @@ static int choose_ports(const struct cluster *cluster, struct cluster_node *node
 static int create_files(const struct cluster *cluster, const struct cluster_node *node,
                         struct tg_errmsg *msg)
 {
-    const struct string_list own = {.items = {"coordinator_id", "advertise_host", "data_dir",
-                                              "http_port", "rpc_port", "raft_port", "mysql_port",
-                                              "join", "bootstrap", "coordinators"},
-                                    .count = 10};
+    const struct string_list own = {.items = {"advertise_host", "data_dir", "http_port", "rpc_port",
+                                              "raft_port", "mysql_port", "bootstrap",
+                                              "coordinators"},
+                                    .count = 8};
     char path[CLUSTER_PATH_BYTES];
     struct buf conf = BUF_INIT;
 

@@ -100,17 +100,11 @@ void job_counts_add(struct job_counts *sum, const struct job_counts *counts)
     sum->bytes += counts->bytes;
 }
 
-bool job_property_is_secret_at_level_2(const char *name)
-{
-    return !ascii_list_has("kafka_broker_list kafka_topic property.group.id property.client.id "
-                           "property.security.protocol property.sasl.mechanism "
-                           "property.sasl.mechanisms",
-                           ' ', slice_str(name));
-}
-
 bool job_property_is_secret(const char *name)
 {
     static const char harmless[] =
+        "kafka_broker_list kafka_topic property.group.id property.client.id "
+        "property.security.protocol property.sasl.mechanism property.sasl.mechanisms "
         "s3.endpoint aws_endpoint s3.region aws_region use_path_style s3.use_path_style provider "
         "s3.credentials s3.role_arn s3.sse s3.kms_key_id "
         "s3.connection.maximum s3.connection.timeout s3.connection.request.timeout "
@@ -120,8 +114,7 @@ bool job_property_is_secret(const char *name)
         "catalog.type catalog.uri catalog.warehouse catalog.namespace catalog.table "
         "catalog.oauth2-server-uri catalog.scope";
 
-    return job_property_is_secret_at_level_2(name) &&
-           !ascii_list_has(harmless, ' ', slice_str(name));
+    return !ascii_list_has(harmless, ' ', slice_str(name));
 }
 
 const char *job_endpoint(const struct job *job)

@@ -211,10 +211,8 @@ bool job_is_positioned(const struct job *job);
 bool job_has_envelope(const struct job *job);
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts);
 /* True for every source property that is not known to be harmless. Apply removes these from a
- * finished job, so a change to the list of this function or the next needs a new feature level. */
+ * finished job, so a change to the list of this function needs a new feature level. */
 bool job_property_is_secret(const char *name);
-/* The same before feature level 3, which knew fewer harmless ones. */
-bool job_property_is_secret_at_level_2(const char *name);
 /* The S3 endpoint or the list of Kafka brokers; NULL if there is none. */
 const char *job_endpoint(const struct job *job);
 /* Prints where a valid job reads or writes into an empty buffer, and returns the text: endpoints,

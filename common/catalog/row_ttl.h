@@ -28,7 +28,7 @@ bool row_ttl_gives_zone(const struct row_ttl_change *change);
 int row_ttl_apply(const struct row_ttl_change *change, struct schema *schema,
                   struct tg_errmsg *msg);
 
-/* Completes row_ttl_apply from feature level 2 on: records the zone that the change gives, or else
+/* Completes row_ttl_apply: records the zone that the change gives, or else
  * `zone`, which is the table's before the change. Pure. */
 void row_ttl_record_zone(const struct row_ttl_change *change, const char *zone,
                          struct row_ttl *ttl);

@@ -9,7 +9,9 @@
 #include <stdint.h>
 
 /* The levels of the clusters that this build serves. */
-enum { FEATURE_LEVEL_MIN = 2, FEATURE_LEVEL_MAX = 4 };
+enum { FEATURE_LEVEL_MIN = 3, FEATURE_LEVEL_MAX = 4 };
+/* The release that raises a cluster to FEATURE_LEVEL_MIN. */
+#define PREVIOUS_RELEASE "0.3.0"
 
 /* The value of a feature is the level that turns it on. When FEATURE_LEVEL_MIN reaches that level,
  * delete the feature and the branches for its absence. */

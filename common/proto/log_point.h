@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A point of the coordinators' log that is known to be committed. Participants remember the latest
  * that they were sent, and present it to each leader, which thereby learns that its log is an old
- * copy (rule 28: an old log is not served). All zero for none, as at feature level 1. */
+ * copy (rule 28: an old log is not served). All zero for none. */
 #ifndef TG_COMMON_PROTO_LOG_POINT_H
 #define TG_COMMON_PROTO_LOG_POINT_H
 

@@ -84,7 +84,7 @@ RECORD_DECLARE(backend, BACKEND_FIELDS);
     F(ADDED(CHARS(NAME_BYTES)), time_zone) /* the cluster's */
 MESSAGE_DECLARE(msg_backends_reply, MSG_BACKENDS_REPLY_FIELDS);
 
-/* A leader of release 0.2.0 sends only the flags. */
+/* The rank that the leader gave the participant, or else the one that its flags imply. */
 static inline unsigned backend_rank(const struct backend *backend)
 {
     return !backend->alive      ? RANK_DEAD

@@ -70,7 +70,7 @@ enum { CLONE_SMALL_BYTES = 1 << 20 };
     F(BOOL, replace)                 /* the local rows are wrong even if the chains match */  \
     /* Live replicas besides the source, for what is corrupt both here and there. */          \
     F(ARRAY(RECORD(clone_peer), peer_count, REPLICAS_MAX), peers)                             \
-    F(ADDED(BOOL), batched) /* level 3: sources serve MSG_CLONE_LISTS and _ROWSETS */         \
+    F(ADDED(BOOL), batched) /* sources serve MSG_CLONE_LISTS and _ROWSETS */                  \
     F(ADDED(BOOL), urgent)  /* loads wait for this replica */                                 \
     F(ADDED(BOOL), small)   /* the source last reported under CLONE_SMALL_BYTES */
 MESSAGE_DECLARE(msg_clone, MSG_CLONE_FIELDS);
@@ -96,7 +96,7 @@ enum clone_state {
     F(ADDED(UINT(uint64_t)), corruption_seq) /* lower ones in heartbeats are outdated */
 MESSAGE_DECLARE(msg_clone_reply, MSG_CLONE_REPLY_FIELDS);
 
-/* ---- MSG_CLONE_BATCH: several MSG_CLONE for one participant; from feature level 3 ---- */
+/* ---- MSG_CLONE_BATCH: several MSG_CLONE for one participant ---- */
 
 enum { CLONE_TABLETS_MAX = 256 };
 
@@ -157,7 +157,7 @@ MESSAGE_DECLARE(msg_clone_read, MSG_CLONE_READ_FIELDS);
     F(RECORD(rowset_meta), meta)
 MESSAGE_DECLARE(msg_clone_read_reply, MSG_CLONE_READ_REPLY_FIELDS);
 
-/* ---- MSG_CLONE_LISTS and MSG_CLONE_ROWSETS: participant to source; from feature level 3 ---- */
+/* ---- MSG_CLONE_LISTS and MSG_CLONE_ROWSETS: participant to source ---- */
 
 enum {
     CLONE_ITEMS_MAX = 1024,

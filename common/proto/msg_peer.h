@@ -23,7 +23,7 @@ enum slow_cause {
 
 enum { LATE_WRITE_US = 50 * 1000 }; /* a replica that is less far behind the others is on time */
 
-/* A payload is ignored. Errors: TG_FENCED from another node, TG_UNSUPPORTED from release 0.2.0. */
+/* A payload is ignored. Errors: TG_FENCED from another node. */
 #define MSG_PING_FIELDS(F) \
     F(UINT(node_id), node) \
     F(BOOL, reaches_leader) /* the sender does, if it is a participant */

@@ -2,7 +2,7 @@
 /* MSG_PUBLISH: binds staged rowsets to versions. Binding alone makes nothing readable (rule 2: only
  * the log makes a version visible).
  *
- * MSG_ANNOUNCE, from feature level 3, has the same fields. The receiver only keeps the binds in
+ * MSG_ANNOUNCE has the same fields. The receiver only keeps the binds in
  * memory for reads (pending_binds.h), and responds at once, without statuses. */
 #ifndef TG_COMMON_PROTO_MSG_PUBLISH_H
 #define TG_COMMON_PROTO_MSG_PUBLISH_H

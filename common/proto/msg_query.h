@@ -73,7 +73,7 @@ enum query_dialect { DIALECT_DORIS, DIALECT_MYSQL, DIALECT_DUMP };
     F(ADDED(CHARS(CLIENT_ADDRESS_BYTES)), client)                                            \
     F(ADDED(RANGE(enum query_dialect, 0, DIALECT_DUMP)), dialect)                            \
     F(ADDED(CHARS(NAME_BYTES)), time_zone) /* of a statement's session, if it has set one */ \
-    /* The first rows of a SHOW that its filter reads, or 0. From feature level 3 on, the */ \
+    /* The first rows of a SHOW that its filter reads, or 0. The */                          \
     /* leader fails rather than leave one of them out. */                                    \
     F(ADDED(UINT(uint64_t)), filter_rows)
 MESSAGE_DECLARE(msg_query, MSG_QUERY_FIELDS);

@@ -101,7 +101,7 @@ RECORD_DECLARE(read_piece, READ_PIECE_FIELDS);
      * whose `ranges` are set and empty. It may be stale, and serves only to compute `ranges`. */      \
     F(ADDED(BOOL), wants_outline)                                                                      \
     F(ADDED(RECORD(read_ranges)), ranges) /* like `keys`, lets the reply omit other partitions */      \
-    F(ADDED(RECORD(read_by_id)), by_id)   /* from feature level 3 */                                   \
+    F(ADDED(RECORD(read_by_id)), by_id)                                                                \
     F(ADDED(RECORD(read_piece)), piece)
 MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
@@ -149,7 +149,7 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
  * TG_EXPIRED (with CAUSE_HISTORY_EXPIRED or CAUSE_NAME_REUSED). The number of CAUSE_NOT_A_TABLE is
- * the closed timestamp, or 0 from 0.2.0. */
+ * the closed timestamp. */
 #define MSG_READ_POINT_REPLY_FIELDS(F)                                                            \
     F(UINT(table_id), table)                                                                      \
     F(UINT(version_t), version)                                                                   \

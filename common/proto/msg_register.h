@@ -14,11 +14,6 @@
 
 enum { UUID_BYTES = 37, PROGRAM_VERSION_BYTES = 32 };
 
-/* Follows the name of a cluster or directory in the error that refuses it. */
-#define FEATURE_LEVEL_TOO_OLD                                                                      \
-    "is at feature level 1, which this release does not support; run release 0.2.0 on all nodes, " \
-    "without hold_feature_level, until tidegate_feature_level is 2, and then upgrade"
-
 #define MSG_REGISTER_FIELDS(F)                                                                 \
     F(UINT(node_id), requested_id) /* 0 for any id */                                          \
     F(CHARS(UUID_BYTES), node_uuid)                                                            \

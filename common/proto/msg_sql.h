@@ -57,19 +57,18 @@ enum sql_txn_step {
 };
 
 /* All zero outside a transaction. The participant returns it, updated, after each write. */
-#define SQL_TRANSACTION_FIELDS(F)                                                                 \
-    F(CHARS(UUID_TEXT_SIZE), id)  /* random; "" until it writes */                                \
-    F(CHARS(LABEL_BYTES), label)  /* by default, the id */                                        \
-    F(UINT(uint64_t), statements) /* writes that have succeeded */                                \
-    F(UINT(node_id), node)        /* the participant that has run them, and its address */        \
-    F(CHARS(ADDRESS_BYTES), rpc)                                                                  \
-    F(CHARS(NAME_BYTES), db)                                                                      \
-    F(UINT(txn_id), txn) /* 0 before its first load */                                            \
-    F(ARRAY(UINT(table_id), table_count, TABLES_PER_TXN_MAX), tables) /* that it has written */   \
-    F(UINT(uint64_t), snapshot_us) /* if not 0, a SELECT reads as of this time */                 \
-    F(BOOL, wants_snapshot)        /* the first SELECT on a table sets snapshot_us */             \
-    /* Set by a 0.2.0 coordinator that has yet to replay its log, and so opens no transaction. */ \
-    F(BOOL, assumes_level_1)
+#define SQL_TRANSACTION_FIELDS(F)                                                               \
+    F(CHARS(UUID_TEXT_SIZE), id)  /* random; "" until it writes */                              \
+    F(CHARS(LABEL_BYTES), label)  /* by default, the id */                                      \
+    F(UINT(uint64_t), statements) /* writes that have succeeded */                              \
+    F(UINT(node_id), node)        /* the participant that has run them, and its address */      \
+    F(CHARS(ADDRESS_BYTES), rpc)                                                                \
+    F(CHARS(NAME_BYTES), db)                                                                    \
+    F(UINT(txn_id), txn) /* 0 before its first load */                                          \
+    F(ARRAY(UINT(table_id), table_count, TABLES_PER_TXN_MAX), tables) /* that it has written */ \
+    F(UINT(uint64_t), snapshot_us) /* if not 0, a SELECT reads as of this time */               \
+    F(BOOL, wants_snapshot)        /* the first SELECT on a table sets snapshot_us */           \
+    F(BOOL, unused)
 RECORD_DECLARE(sql_transaction, SQL_TRANSACTION_FIELDS);
 
 /* Whether a write that has failed so takes the earlier ones of its transaction with it. */
@@ -156,7 +155,7 @@ RECORD_DECLARE(sql_column, SQL_COLUMN_FIELDS);
     F(ADDED(UINT(uint64_t)),                                                                       \
       matched_rows) /* of an UPDATE; affected_rows are those that changed */                       \
     F(ADDED(RECORD(sql_transaction)), transaction) /* after the steps WRITE and COMMIT */          \
-    F(ADDED(CHARS(NAME_BYTES)), unseen_table)      /* level 2: a SELECT may lack writes to it */   \
+    F(ADDED(CHARS(NAME_BYTES)), unused)                                                            \
     F(ADDED(BOOL), is_lenient) /* values may have been changed in other ways than by rounding */   \
     F(ADDED(UINT(uint64_t)), filtered_rows)                                                        \
     F(ADDED(CHARS(SQL_ROW_ERROR_BYTES)), first_error) /* of those rows */                          \
@@ -167,7 +166,7 @@ RECORD_DECLARE(sql_column, SQL_COLUMN_FIELDS);
     /* Before it is done. */                                                                       \
     F(ADDED(BOOL), wants_input)                                                                    \
     F(ADDED(CHARS(SQL_FILE_NAME_BYTES)), file_name) /* "" for the rest of the text */              \
-    F(ADDED(INT(int32_t)), cause)                   /* of err; 0 from 0.2.0 */                     \
+    F(ADDED(INT(int32_t)), cause)                   /* of err */                                   \
     /* With any rows or error. Unless zero, these replace those of the session. */                 \
     F(ADDED(RECORD(read_set)), reads)                                                              \
     F(ADDED(UINT(uint64_t)), snapshot_us)

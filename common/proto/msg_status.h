@@ -9,7 +9,7 @@
 /* Startup phase. In a response, all but STATUS_SERVING imply an empty data directory. */
 enum status_phase {
     STATUS_SERVING = 0,     /* running Raft */
-    STATUS_DISCOVERING = 1, /* starting or stopping; only 0.2.0 sends this and the next */
+    STATUS_DISCOVERING = 1, /* starting or stopping; this and the next are not sent */
     STATUS_READY = 2,       /* about to bootstrap with configured ids */
     STATUS_JOINING = 3      /* waiting for an id */
 };
@@ -126,14 +126,5 @@ MESSAGE_DECLARE(msg_status, MSG_STATUS_FIELDS);
     F(ADDED(RECORD(coordinator_info)), own) /* the addresses that a member advertises */           \
     F(ADDED(RECORD(vitals)), vitals)
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
-
-/* Whether a leader's status shows feature level 1. Release 0.1.0 sends no version. 0.2.0 lists voters once it
- * has applied its whole log, and has no log point at that level. */
-static inline bool msg_status_is_too_old(const struct msg_status_reply *leader)
-{
-    return leader->program_version[0] == '\0' ||
-           (leader->voter_count > 0 && leader->cluster_uuid[0] != '\0' &&
-            leader->applied.closed_us == 0);
-}
 
 #endif

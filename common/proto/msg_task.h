@@ -57,7 +57,7 @@ RECORD_DECLARE(export_tag, EXPORT_TAG_FIELDS);
     F(ADDED(RECORD(job_export)), lake)                                                            \
     F(ADDED(CHARS(NAME_BYTES)), cluster)                                                          \
     F(ADDED(LIST(RECORD(export_tag), tag_count, TASK_TAGS_MAX)), tags)                            \
-    /* Routine Load, from feature level 3: the job can store those of a probe, and spare ones. */ \
+    /* Routine Load: the job can store those of a probe, and spare ones. */                       \
     /* It also counts unknown fields, and waits for its topic. */                                 \
     F(ADDED(BOOL), takes_fingerprints)                                                            \
     /* Database export. */                                                                        \

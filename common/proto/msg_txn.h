@@ -145,8 +145,8 @@ extern const struct record_hooks load_report_hooks;
     /* If not 0 and the table has another schema, the leader only responds with that and TG_ALTERED. */ \
     F(ADDED(UINT(uint32_t)), schema_id)                                                                 \
     F(ADDED(RECORD(auto_report)), auto_report)                                                          \
-    F(ADDED(RECORD(read_set)), reads) /* to be checked by LOAD_FINISH_COMMIT; from level 3 */           \
-    F(ADDED(BOOL), deletes)           /* this and the next: as in txn_load; from level 3 */             \
+    F(ADDED(RECORD(read_set)), reads) /* to be checked by LOAD_FINISH_COMMIT */                         \
+    F(ADDED(BOOL), deletes)           /* this and the next: as in txn_load */                           \
     F(ADDED(UINT(version_t)), lookup_version)
 MESSAGE_DECLARE_WITH(msg_load_done, MSG_LOAD_DONE_FIELDS, uint32_t tablet_count; bool compact;);
 
@@ -224,7 +224,7 @@ MESSAGE_DECLARE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
     /* For begin: a participant without which it cannot commit, or 0. */             \
     F(ADDED(UINT(node_id)), node)                                                    \
     F(ADDED(UINT(uint64_t)), epoch)                                                  \
-    F(ADDED(RECORD(read_set)), reads) /* for commit; from level 3 */
+    F(ADDED(RECORD(read_set)), reads) /* for commit */
 MESSAGE_DECLARE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
 
 #define MSG_TXN_2PC_REPLY_FIELDS(F)                                                             \
@@ -234,7 +234,7 @@ MESSAGE_DECLARE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
     F(CHARS(LABEL_BYTES), label) /* for begin */                                                \
     F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)                                        \
     F(ADDED(RECORD(log_point)), applied)                                                        \
-    F(ADDED(INT(int32_t)), cause) /* of a failure; 0 from 0.2.0 */                              \
+    F(ADDED(INT(int32_t)), cause) /* of a failure */                                            \
     /* If reads.is_locked: for each of reads.tables, the version that the commit made, or 0. */ \
     F(ADDED(ARRAY(UINT(version_t), version_count, READ_SET_TABLES_MAX)), versions)
 MESSAGE_DECLARE(msg_txn_2pc_reply, MSG_TXN_2PC_REPLY_FIELDS);

@@ -6,7 +6,7 @@
  *
  * QUERY_<NAME> = number identifies the operation in a MSG_QUERY, so a released number never changes.
  * A new one is higher than all here and in msg_query.h, and below QUERY_KIND_END. A leader that lacks the
- * operation tells the user to finish the upgrade; one of 0.2.0 refuses numbers from 128 as corrupt instead.
+ * operation tells the user to finish the upgrade.
  *
  * The handler is a op_<type> in coordinator/serve/ops, which runs on the leader once its state is
  * current. The other members are described in common/operation/operation.h. Each user of this list
@@ -15,7 +15,7 @@
  *
  *     RPC_OPERATION(NAME, number, sender, members of struct operation...)
  *
- * is for the operations that 0.2.0 coordinators send and expect as RPCs of their own. The coordinator
+ * is for the operations that coordinators send and expect as RPCs of their own. The coordinator
  * that has the connection binds the parameters, and the sender in coordinator/serve/api/api_admin.c makes
  * the RPC from them. They have no statement. A new operation never needs this form. */
 #ifndef OPERATION

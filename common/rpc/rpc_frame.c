@@ -7,7 +7,6 @@
 
 #include "common/base/checksum.h"
 #include "common/base/endian.h"
-#include "common/base/err_legacy.h"
 #include "common/base/memory_account.h"
 #include "common/rpc/rpc.h"
 
@@ -66,8 +65,6 @@ void rpc_error_decode(const struct rpc_frame *frame, struct tg_errmsg *msg)
     if (len + RPC_CAUSE_BYTES <= text.len) {
         msg->cause = (int16_t)load_u16le(text.data + len + 1);
         msg->number = load_u64le(text.data + len + 3);
-    } else if (frame->err != 0) {
-        err_legacy_find_cause(frame->err, msg);
     }
 }
 

@@ -47,8 +47,7 @@ struct rpc_frame {
 /* Encodes the preamble. Each part of the frame must be within its size limit. */
 void rpc_frame_encode(const struct rpc_frame *frame, uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES]);
 
-/* The text of an error ends with a NUL, the cause (2 bytes) and the number (8). 0.2.0 sends only the
- * message, and ignores what follows a NUL. */
+/* The text of an error ends with a NUL, the cause (2 bytes) and the number (8). */
 struct slice rpc_error_encode(int err, const struct tg_errmsg *msg,
                               uint8_t out[RPC_FRAME_TEXT_BYTES_MAX]);
 void rpc_error_decode(const struct rpc_frame *frame, struct tg_errmsg *msg);

@@ -34,7 +34,7 @@ enum {
     REPLICAS_MAX = 4,         /* a moving tablet has one extra replica */
     NODES_MAX = 256,          /* participants; an index among them fits a byte */
     NODE_ID_MAX = 1000000000, /* highest participant id; leaves headroom to compute the next one */
-    TABLES_PER_TXN_MAX = 64,  /* of SQL and jobs, and of any transaction below feature level 3 */
+    TABLES_PER_TXN_MAX = 64,  /* of SQL and jobs */
     LOADS_PER_TXN_MAX = 1024, /* otherwise each load may have its own table */
     COORDINATORS_MAX = 9      /* including those that are joining or leaving */
 };

@@ -124,9 +124,8 @@ static size_t size_limit(const struct proposer *proposer, const struct command *
         command->type == COMMAND_LOAD_JOB_IMPORT ||
         (command->type == COMMAND_CREATE_TABLE && command->create_table.is_import);
 
-    return is_import && proposer->state != NULL && proposer->state->feature_level >= 3
-               ? COMMAND_LARGE_BYTES_MAX
-               : proposer->batch_bytes_max - PROPOSER_BATCH_OVERHEAD_BYTES;
+    return is_import ? COMMAND_LARGE_BYTES_MAX
+                     : proposer->batch_bytes_max - PROPOSER_BATCH_OVERHEAD_BYTES;
 }
 
 void proposer_add_command(struct proposer *proposer, const struct command *command,

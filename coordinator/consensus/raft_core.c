@@ -299,10 +299,6 @@ static void core_become_leader(struct raft_core *core)
         now.monotonic_us - core->elected_us < CORE_CLOCK_WAIT_MS * UINT64_C(1000))
         return;
     TG_CHECK(core->barrier_applied && core->lead_term == raft_current_term(&core->raft));
-    if (state_is_too_old(&core->state)) {
-        core_fatal(core, "the cluster " FEATURE_LEVEL_TOO_OLD);
-        return;
-    }
     core->role = CORE_LEADER;
     core->times_led++;
     proposer_become_leader(&core->proposer, core->state.timestamp_us, core_time(core));

@@ -7,6 +7,7 @@
 #include <limits.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -153,6 +154,8 @@ int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *
     struct state fresh;
     state_init(&fresh);
     err = state_decode(&fresh, body, msg);
+    if (err == 0 && state_is_formed(&fresh))
+        err = state_check_replay_level(fresh.feature_level, msg);
     if (err != 0) {
         state_close(&fresh);
         return err;
@@ -207,6 +210,18 @@ static void raft_fsm_fail(struct raft_fsm_shell *shell, const char *reason)
     shell->fatal(shell->data, reason);
 }
 
+static void raft_fsm_note_replay_level(struct raft_fsm_shell *shell)
+{
+    shell->replay_level = state_is_formed(shell->state) ? shell->state->feature_level : 0;
+}
+
+/* Whether a restart would replay entries of an earlier feature level. The next release cannot do
+ * that, so a snapshot is due. After a crash, the replay raises the level and makes it due again. */
+static bool raft_fsm_level_has_risen(const struct raft_fsm_shell *shell)
+{
+    return shell->replay_level != 0 && shell->replay_level < shell->state->feature_level;
+}
+
 /* libraft's threshold counts only entries. To snapshot by size too, set it to 1 when a snapshot is
  * due. */
 static void raft_fsm_arm_snapshot(struct raft_fsm_shell *shell, uint64_t index)
@@ -220,6 +235,8 @@ static void raft_fsm_arm_snapshot(struct raft_fsm_shell *shell, uint64_t index)
         shell->bytes_since_snapshot + (index - shell->snapshot_index) * ENTRY_OVERHEAD_BYTES;
     if (shell->snapshot_size > SNAPSHOT_SMALL_BYTES && logged < shell->snapshot_size)
         due = false;
+    if (raft_fsm_level_has_risen(shell))
+        due = true;
     raft_set_snapshot_threshold(shell->raft, due ? 1 : SNAPSHOT_NEVER);
 }
 
@@ -227,6 +244,7 @@ static void raft_fsm_begin_interval(struct raft_fsm_shell *shell, uint64_t index
 {
     shell->bytes_since_snapshot = 0;
     shell->snapshot_index = index;
+    raft_fsm_note_replay_level(shell);
     raft_set_snapshot_threshold(shell->raft, SNAPSHOT_NEVER);
 }
 
@@ -279,6 +297,8 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
     }
     shell->applied = true;
     shell->bytes_since_snapshot += buf->len;
+    if (shell->replay_level == 0)
+        raft_fsm_note_replay_level(shell);
     raft_fsm_arm_snapshot(shell, index);
     return 0;
 }
@@ -299,6 +319,10 @@ static int raft_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
         trailing = RAFT_FSM_TRAILING_MAX;
     if (trailing < entries)
         trailing = entries;
+    /* Of an earlier level, keep only what a follower may be about to receive. Without the first
+     * entry, a new coordinator gets the snapshot. */
+    if (raft_fsm_level_has_risen(shell))
+        trailing = MIN(RAFT_FSM_TRAILING_MIN, index - 1);
     raft_fsm_begin_interval(shell, index);
 
     struct buf bytes = BUF_INIT;

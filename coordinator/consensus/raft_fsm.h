@@ -44,6 +44,7 @@ struct raft_fsm_shell {
     uint64_t bytes_since_snapshot;
     uint64_t snapshot_size;  /* bytes of the last one taken or restored */
     uint64_t snapshot_index; /* of the last one taken or restored */
+    uint32_t replay_level;   /* feature level of that snapshot, else of CLUSTER_INIT, else 0 */
     bool started;            /* raft_start has returned; libraft now ignores restore errors */
     bool applied;            /* set when the state changes; cleared by the owner */
     uint64_t snapshots_taken, snapshots_restored;
@@ -77,7 +78,8 @@ bool raft_fsm_fork_snapshot(const struct state *state, uint64_t index,
 /* Waits for the process, if there is one, on any thread. Unless `out` is NULL, it gets the bytes, which
  * after a failure do not decode. */
 void raft_fsm_join_snapshot(struct snapshot_child *child, struct raft_buffer *out);
-/* Replaces the state, or leaves it unchanged on error: TG_CORRUPT, TG_UNSUPPORTED, TG_NOMEM. */
+/* Replaces the state, or leaves it unchanged on error: TG_CORRUPT, TG_NOMEM, or TG_UNSUPPORTED for
+ * a format or feature level that this build does not serve. */
 int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *index,
                              struct tg_errmsg *msg);
 

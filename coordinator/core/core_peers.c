@@ -137,10 +137,9 @@ static void on_listed_status(void *data, const struct rpc_reply *reply)
         status.phase != STATUS_SERVING || peer_watch_is_other_cluster(&core->peers, &status))
         return;
     const struct coordinator_info *old = find(configured, status.coordinator);
-    const struct coordinator_info *member = /* 0.2.0 does not send `own` */
-        status.own.id != 0 ? &status.own : find(&status.coordinators, status.coordinator);
+    const struct coordinator_info *member = &status.own;
     const uint32_t at = old != NULL ? (uint32_t)(old - configured->list) : configured->count;
-    if (member == NULL || at == COORDINATORS_MAX || !accepts_address(core, member) ||
+    if (member->id == 0 || at == COORDINATORS_MAX || !accepts_address(core, member) ||
         (old != NULL && strcmp(old->raft, member->raft) == 0 && strcmp(old->rpc, member->rpc) == 0))
         return;
     log_info("coordinator", "member_found id=%" PRIu64 " rpc=%s", member->id, member->rpc);

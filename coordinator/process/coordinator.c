@@ -309,12 +309,6 @@ static void on_tick(void *data)
     coordinator_metrics_tick(c);
     coordinator_check_readiness(c);
     coordinator_core_tick(&c->core);
-
-    const struct consensus *consensus = c->core.dispatch.consensus;
-    const struct peer_status *leader =
-        peer_table_find(&c->core.peers.table, consensus->ops->leader(consensus));
-    if (leader != NULL && leader->is_too_old && !c->stopping)
-        fail_start(c, TG_UNSUPPORTED, "the cluster " FEATURE_LEVEL_TOO_OLD);
 }
 
 static void start_timers(struct coordinator *c)
@@ -389,8 +383,7 @@ static int start_discovery(struct coordinator *c, const struct raft_dir *dir, st
 {
     struct discovery_options options = {.options = c->options,
                                         .own = *c->own,
-                                        .knows_cluster = c->options->join ||
-                                                         dir->kind == RAFT_DIR_LOST ||
+                                        .knows_cluster = dir->kind == RAFT_DIR_LOST ||
                                                          c->members.members.count > 0,
                                         .former = &c->members.members,
                                         .done = discovery_done,

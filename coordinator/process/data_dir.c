@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -21,7 +20,19 @@
 
 enum { OWNER_BYTES = 48 };
 
-/* Reads the first bytes of the newest snapshot-TERM-INDEX-TIME file. Returns their number, 0 if there
+/* Whether libraft would load this snapshot-TERM-INDEX-TIME file. A crash can leave one without its
+ * metadata file, and libraft then starts from the snapshot before it. */
+static bool is_complete_snapshot(DIR *dir, const char *name)
+{
+    char metadata[NAME_MAX + sizeof ".meta"];
+    struct stat file;
+
+    snprintf(metadata, sizeof metadata, "%s.meta", name);
+    return strncmp(name, "snapshot-", 9) == 0 && faccessat(dirfd(dir), metadata, F_OK, 0) == 0 &&
+           fstatat(dirfd(dir), name, &file, 0) == 0 && file.st_size > 0;
+}
+
+/* Reads the first bytes of the newest complete snapshot. Returns their number, 0 if there
  * is no snapshot, or -1 with errno set. */
 static ssize_t read_newest_snapshot(DIR *dir, uint8_t *prefix, size_t size)
 {
@@ -29,8 +40,7 @@ static ssize_t read_newest_snapshot(DIR *dir, uint8_t *prefix, size_t size)
     const struct dirent *entry;
 
     for (errno = 0; (entry = readdir(dir)) != NULL; errno = 0) {
-        if (strncmp(entry->d_name, "snapshot-", 9) == 0 && strchr(entry->d_name, '.') == NULL &&
-            strverscmp(entry->d_name, newest) > 0)
+        if (is_complete_snapshot(dir, entry->d_name) && strverscmp(entry->d_name, newest) > 0)
             snprintf(newest, sizeof newest, "%s", entry->d_name);
     }
     if (errno != 0)
@@ -45,8 +55,8 @@ static ssize_t read_newest_snapshot(DIR *dir, uint8_t *prefix, size_t size)
     return len;
 }
 
-/* Raises *data to the feature level that a log entry sets, until that is high enough. */
-static void find_level(void *data, struct slice entry)
+/* Sets *data, unless it is known, to the feature level of a CLUSTER_INIT in the log entry. */
+static void find_initial_level(void *data, struct slice entry)
 {
     uint32_t *level = data;
     struct batch_header header = {0};
@@ -55,19 +65,16 @@ static void find_level(void *data, struct slice entry)
 
     cursor_init(&in, entry.data, entry.len);
     batch_decode_header(&in, &header);
-    for (uint32_t i = 0; i < header.count && in.err == 0 && *level < FEATURE_LEVEL_MIN; i++) {
-        command_read(&in, &command, NULL);
-        if (command.type == COMMAND_CLUSTER_INIT)
-            *level = MAX(command.cluster_init.feature_level, 1);
-        else if (command.type == COMMAND_RAISE_FEATURE_LEVEL)
-            *level = command.feature_level.level;
+    for (uint32_t i = 0; i < header.count && in.err == 0 && *level == 0; i++) {
+        if (command_read(&in, &command, NULL) == 0 && command.type == COMMAND_CLUSTER_INIT)
+            *level = command_initial_level(&command.cluster_init);
         command_close(&command);
     }
 }
 
 /* Refuses incompatible data before libraft opens the directory, which renames and truncates log segments.
- * If an entry that raises the level turns out to have no effect, the node stops later (state_is_too_old). */
-static int check_raft_dir(const char *raft_dir, uint32_t claimed_level, struct tg_errmsg *msg)
+ * The state machine checks the level again, for what a leader sends later. */
+static int check_raft_dir(const char *raft_dir, struct tg_errmsg *msg)
 {
     uint32_t level = 0;
     uint8_t prefix[256];
@@ -80,19 +87,16 @@ static int check_raft_dir(const char *raft_dir, uint32_t claimed_level, struct t
                       : raft_fsm_check_format(slice_of(prefix, (size_t)len), &level, msg);
     if (dir != NULL)
         closedir(dir);
-    level = MAX(level, claimed_level);
-    if (err == 0 && level < FEATURE_LEVEL_MIN)
-        err = raft_dir_visit_log(raft_dir, find_level, &level, msg);
-    if (err == 0 && level != 0 && level < FEATURE_LEVEL_MIN)
-        return tg_fail(msg, TG_UNSUPPORTED, "data_dir " FEATURE_LEVEL_TOO_OLD);
+    if (err == 0 && level == 0)
+        err = raft_dir_visit_log(raft_dir, find_initial_level, &level, msg);
+    if (err == 0 && level != 0 && state_check_replay_level(level, msg) != 0)
+        return tg_wrap(msg, TG_UNSUPPORTED, "could not use \"%s\"", raft_dir);
     return err != 0 ? tg_wrap(msg, err, "could not read \"%s\"", raft_dir) : 0;
 }
 
 /* The lock file has one line: the owner's id and the snapshot format, which also identifies a log
- * that has no snapshot yet. *id is 0 if the file is empty or was torn by a crash. Since 0.3.0 the
- * FEATURE_LEVEL_MIN of its first owner follows, because a log that such a node is still receiving may end
- * below the cluster's level. */
-static int read_owner(int lock, uint64_t *id, uint32_t *level, struct tg_errmsg *msg)
+ * that has no snapshot yet. *id is 0 if the file is empty or was torn by a crash. */
+static int read_owner(int lock, uint64_t *id, struct tg_errmsg *msg)
 {
     char text[OWNER_BYTES] = {0};
     uint64_t format = 0;
@@ -100,8 +104,7 @@ static int read_owner(int lock, uint64_t *id, uint32_t *level, struct tg_errmsg 
     *id = 0;
     if (pread(lock, text, sizeof text - 1, 0) < 0)
         return tg_fail(msg, TG_IO, "could not read lock file in data_dir: %s", strerror(errno));
-    if (strchr(text, '\n') == NULL ||
-        sscanf(text, "%20" SCNu64 " %20" SCNu64 " %9" SCNu32, id, &format, level) < 1 ||
+    if (strchr(text, '\n') == NULL || sscanf(text, "%20" SCNu64 " %20" SCNu64, id, &format) < 1 ||
         format == SNAPSHOT_FORMAT)
         return 0;
     return tg_fail(msg, TG_UNSUPPORTED, "the format of data_dir is not supported; %s",
@@ -128,10 +131,9 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
                        "could not lock data_dir \"%s\": another coordinator is using it", data_dir);
     }
     uint64_t owner;
-    uint32_t level = 0;
     snprintf(raft_dir, DATA_DIR_RAFT_BYTES, "%s/raft", data_dir);
-    int err = read_owner(*lock, &owner, &level, msg);
-    if (err != 0 || (err = check_raft_dir(raft_dir, level, msg)) != 0)
+    int err = read_owner(*lock, &owner, msg);
+    if (err != 0 || (err = check_raft_dir(raft_dir, msg)) != 0)
         return err;
     private_dir_tighten(
         data_dir, (const char *[]){"lock", NONCE_FILE, "initial_members", "members", "raft", NULL});
@@ -141,8 +143,7 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
 int data_dir_claim(int lock, uint64_t id, struct tg_errmsg *msg)
 {
     char text[OWNER_BYTES];
-    int len =
-        snprintf(text, sizeof text, "%" PRIu64 " %d %d\n", id, SNAPSHOT_FORMAT, FEATURE_LEVEL_MIN);
+    int len = snprintf(text, sizeof text, "%" PRIu64 " %d\n", id, SNAPSHOT_FORMAT);
     if (ftruncate(lock, 0) == 0 && pwrite(lock, text, (size_t)len, 0) == len &&
         fdatasync(lock) == 0)
         return 0;
@@ -151,7 +152,7 @@ int data_dir_claim(int lock, uint64_t id, struct tg_errmsg *msg)
 
 int data_dir_owner(int lock, uint64_t *id, struct tg_errmsg *msg)
 {
-    int err = read_owner(lock, id, &(uint32_t){0}, msg);
+    int err = read_owner(lock, id, msg);
 
     if (err == 0 && *id == 0)
         return tg_fail(

@@ -15,7 +15,8 @@ enum { DATA_DIR_RAFT_BYTES = OPTION_PATH_BYTES + 16 };
 
 /* Creates the directory if its parent exists, and locks it against other processes. The caller
  * closes the descriptor *lock unless it is -1. Returns TG_BUSY, TG_IO, TG_TOO_LARGE, or
- * TG_UNSUPPORTED if it has another format or needs feature level 1; it is then left unchanged. */
+ * TG_UNSUPPORTED if it has another format or its replay would begin below FEATURE_LEVEL_MIN; it is
+ * then left unchanged. */
 int data_dir_open(const char *path, int *lock, char raft_dir[DATA_DIR_RAFT_BYTES],
                   struct tg_errmsg *msg);
 

@@ -115,7 +115,6 @@ int main(int argc, char **argv)
         return recover_show_entry(&options, shown);
     if (rejected != NULL)
         return recover_reject_entry(&options, rejected);
-    coordinator_options_warn(&options);
     raft_fsm_report_crashes();
     return recover ? recover_run(&options, accept_loss) : coordinator_run(&options);
 }

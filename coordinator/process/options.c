@@ -152,13 +152,6 @@ const struct config_option coordinator_option_table[] = {
           "Free disk space that a majority of the coordinators needs for new work; 0 means 1/32 of "
           "the disk, from 16m to 256m.",
           NULL),
-
-    NUMBER(coordinator_id, 0, UINT32_MAX, "0",
-           "The cluster assigns ids. If coordinators has id=host:raft_port:rpc_port:http_port "
-           "entries, this one replaces advertise_host and the ports; 0 means 1.",
-           "Deprecated"),
-    FLAG(join, "false",
-         "An empty coordinator joins by itself. If true, it never forms a new cluster.", NULL),
 };
 const size_t coordinator_option_count =
     sizeof coordinator_option_table / sizeof coordinator_option_table[0];
@@ -228,82 +221,6 @@ int coordinator_options_peers(const struct coordinator_options *options,
     return *count > 0 ? 0 : tg_fail(msg, TG_INVALID, "coordinators: no address");
 }
 
-/* ---- deprecated options ---- */
-
-struct numbered_entry {
-    unsigned long id;
-    char host[HOST_BYTES];
-    unsigned raft, rpc, http;
-};
-
-/* text: "1=127.0.0.1:9010:9020:8030" or "1=[::1]:9010:9020:8030" */
-static int parse_numbered(const char *text, struct numbered_entry *entry, struct tg_errmsg *msg)
-{
-    char *equals, rest;
-
-    entry->id = strtoul(text, &equals, 10);
-    const char *bracket = strchr(equals, ']');
-    const char *ports = strchr(bracket != NULL ? bracket : equals, ':');
-    if (entry->id == 0 || *equals != '=' || ports == NULL || ports == equals + 1 ||
-        sscanf(ports, ":%5u:%5u:%5u%c", &entry->raft, &entry->rpc, &entry->http, &rest) != 3 ||
-        entry->raft - 1 >= 65535 || entry->rpc - 1 >= 65535 || entry->http - 1 >= 65535)
-        return tg_fail(
-            msg, TG_INVALID,
-            "'%.300s' is not id=host:raft_port:rpc_port:http_port (write an IPv6 host in brackets)",
-            text);
-    return address_parse_host(equals + 1, (size_t)(ports - equals - 1), entry->host, msg);
-}
-
-/* Rewrites a list with ids, which was also the only source of this node's own addresses. */
-static int remove_ids(struct coordinator_options *options, struct tg_errmsg *msg)
-{
-    const unsigned long own = options->coordinator_id != 0 ? options->coordinator_id : 1;
-    char copy[OPTION_LIST_BYTES], address[ADDRESS_BYTES];
-    char *save = NULL;
-    unsigned matches = 0;
-
-    memcpy(copy, options->coordinators, sizeof copy);
-    options->coordinators[0] = '\0';
-    options->had_ids = true;
-    for (const char *item = strtok_r(copy, ", ", &save); item != NULL;
-         item = strtok_r(NULL, ", ", &save)) {
-        const size_t len = strlen(options->coordinators);
-        struct numbered_entry entry = {0};
-
-        if (parse_numbered(item, &entry, msg) != 0)
-            return TG_INVALID;
-        snprintf(options->coordinators + len, sizeof options->coordinators - len, "%s%s",
-                 len > 0 ? "," : "", address_format(address, entry.host, (uint16_t)entry.rpc));
-        if (entry.id != own)
-            continue;
-        matches++;
-        snprintf(options->advertise_host, sizeof options->advertise_host, "%s", entry.host);
-        options->raft_port = entry.raft;
-        options->rpc_port = entry.rpc;
-        options->http_port = entry.http;
-    }
-    return matches == 1 ? 0
-                        : tg_fail(msg, TG_INVALID, "%s entry for coordinator_id %lu",
-                                  matches == 0 ? "no" : "more than one", own);
-}
-
-void coordinator_options_warn(const struct coordinator_options *o)
-{
-    if (o->had_ids)
-        log_warn(
-            "options",
-            "deprecated name=coordinators hint=\"its ids are ignored; set advertise_host = %s, "
-            "raft_port = %u, rpc_port = %u, http_port = %u and coordinators = %s\"",
-            o->advertise_host, (unsigned)o->raft_port, (unsigned)o->rpc_port,
-            (unsigned)o->http_port, o->coordinators);
-    if (o->coordinator_id != 0)
-        log_warn("options", "deprecated name=coordinator_id hint=\"the data directory has the id; "
-                            "remove this option once coordinators has no ids\"");
-    if (o->join)
-        log_warn("options", "deprecated name=join hint=\"an empty coordinator joins by itself; "
-                            "remove this option, and bootstrap if it is set\"");
-}
-
 /* ---- validation ---- */
 
 int coordinator_options_check(struct coordinator_options *options, struct tg_errmsg *msg)
@@ -319,8 +236,11 @@ int coordinator_options_check(struct coordinator_options *options, struct tg_err
     if (advertised[0] != '\0' &&
         address_parse_host(advertised, strlen(advertised), advertised, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "advertise_host");
-    if (strchr(options->coordinators, '=') != NULL && remove_ids(options, msg) != 0)
-        return tg_wrap(msg, TG_INVALID, "coordinators");
+    if (strchr(options->coordinators, '=') != NULL)
+        return tg_fail(
+            msg, TG_INVALID,
+            "coordinators: the cluster assigns ids; write each entry as host:rpc_port, "
+            "and give this node's addresses in advertise_host, raft_port, rpc_port and http_port");
     if (options->heartbeat_ms * 3 > options->election_timeout_ms)
         return tg_fail(
             msg, TG_INVALID, "heartbeat_ms %lu is more than a third of election_timeout_ms %lu",

@@ -74,10 +74,6 @@ struct coordinator_options {
     uint64_t timeline_memory;
     uint64_t timeline_summary_s;
     uint64_t disk_reserve_bytes;
-
-    uint64_t coordinator_id; /* this and the next are deprecated */
-    bool join;
-    bool had_ids; /* not an option: coordinator_options_check removed ids from `coordinators` */
 };
 
 extern const struct config_option coordinator_option_table[];
@@ -90,10 +86,8 @@ int coordinator_options_peers(const struct coordinator_options *options,
 /* The addresses that this node advertises, with id 0. Returns TG_INVALID. */
 int coordinator_options_own(const struct coordinator_options *options, struct coordinator_info *own,
                             struct tg_errmsg *msg);
-/* Validates what the option table cannot express, removes brackets from IPv6 hosts, and rewrites
- * a list with ids. Call it before the other functions. Returns TG_INVALID. */
+/* Validates what the option table cannot express, and removes brackets from IPv6 hosts.
+ * Call it before the other functions. Returns TG_INVALID. */
 int coordinator_options_check(struct coordinator_options *options, struct tg_errmsg *msg);
-/* Logs each deprecated option that is set. */
-void coordinator_options_warn(const struct coordinator_options *options);
 
 #endif

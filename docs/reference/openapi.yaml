@@ -2594,7 +2594,7 @@ components:
           description: Its completion time, or a later one if the name meant another table then
           schema: {type: integer, format: int64}
         X-Tidegate-Table-Id:
-          description: For table_id; from feature level 3
+          description: For table_id
           schema: {type: integer, format: int64}
         X-Tidegate-Token: {description: Where a feed continues, schema: {type: string}}
         X-Tidegate-More: {description: The page ended before until, schema: {type: boolean}}

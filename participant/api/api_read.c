@@ -87,8 +87,7 @@ static void set_headers(void *data, const struct msg_read_point_reply *point, co
                         "X-Tidegate-As-Of: %" PRIu64 "\r\n",
                         point->named_us != 0 ? point->named_us : point->time_us);
 
-    /* Below level 3, another participant might refuse table_id. */
-    if (!read->request.of_database && point->feature_level >= 3)
+    if (!read->request.of_database)
         len += snprintf(headers + len, sizeof headers - (size_t)len,
                         "X-Tidegate-Table-Id: %" PRIu64 "\r\n", point->table);
     if (token != NULL)

@@ -249,30 +249,6 @@ static struct table_read read_of_file(struct lake_work *w, const struct msg_read
     return read;
 }
 
-/* Feature level 2 replaces each file that has a changed key in its range. */
-static int rewrite_ranges(struct lake_work *w, const struct partition *partition,
-                          const struct partition *changed, struct iceberg_partition *p)
-{
-    struct buf key = BUF_INIT;
-    int err = 0;
-
-    for (uint32_t i = 0; i < p->file_count && err == 0;) {
-        err = find_change(w, changed, buf_slice(&p->files[i].from), &key);
-        if (err != 0 || key.len == 0)
-            break;
-        while (i + 1 < p->file_count &&
-               slice_compare(buf_slice(&p->files[i + 1].from), buf_slice(&key)) <= 0)
-            i++;
-        const struct table_read read = read_of_file(w, w->step->point, partition, p, i);
-        const uint32_t later = p->file_count - i - 1;
-
-        err = finish_files(w, p, i, i + 1, add_rows(w, &read));
-        i = p->file_count - later;
-    }
-    buf_close(&key);
-    return err;
-}
-
 static int on_exported_key(void *data, struct slice key, struct diff_row before,
                            struct diff_row after)
 {
@@ -480,10 +456,8 @@ static int apply_changes(struct lake_work *w, const struct partition *changed,
 static int update_keyed(struct lake_work *w, const struct partition *partition,
                         const struct partition *changed, struct iceberg_partition *p)
 {
-    TG_CHECK(p->file_count > 0);
-    if (!w->files.has_keys && p->files[0].keys.object.number == 0)
-        return rewrite_ranges(w, partition, changed, p);
-    bool is_exact = w->files.has_keys;
+    TG_CHECK(p->file_count > 0 && w->files.has_keys);
+    bool is_exact = true;
     const int err = apply_changes(w, changed, p, slice_of(NULL, 0), &is_exact);
 
     return err != 0 || is_exact ? err : rewrite(w, partition, p);

@@ -278,13 +278,12 @@ static int stop_at_drop(struct exporter *r, version_t *target, struct pinned_rea
 static int move_forward(struct exporter *r, version_t target)
 {
     struct iceberg_state *state = &r->location.state;
-    const bool has_checkpoints = r->latest.point.feature_level >= 3;
     struct lake_checkpoint checkpoint = {.job = r->round->catalog.job,
                                          .generation = r->round->catalog.generation,
                                          .file_rows = r->round->file_rows};
     struct pinned_read changes = {0};
     bool known = false;
-    int err = has_checkpoints ? lake_checkpoint_load(&checkpoint, &r->location, r->msg) : 0;
+    int err = lake_checkpoint_load(&checkpoint, &r->location, r->msg);
     const version_t begun = checkpoint.loaded.version;
 
     /* Its files are of use only for its own version, which must not have expired. */
@@ -301,8 +300,7 @@ static int move_forward(struct exporter *r, version_t target)
     if (known)
         target = changes.point.version;
     if (err == 0)
-        err = add_snapshot(r, &state->current, target, known ? &changes.point : NULL,
-                           has_checkpoints ? &checkpoint : NULL);
+        err = add_snapshot(r, &state->current, target, known ? &changes.point : NULL, &checkpoint);
     lake_checkpoint_close(&checkpoint);
     pinned_read_close(&changes);
     return err;

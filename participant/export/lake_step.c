@@ -101,7 +101,7 @@ static int decide_kept(const struct lake_work *w, struct iceberg_partition *p)
         return tg_fail(step->msg, TG_STALE, "a dropped partition is no longer known");
     const struct partition *gone = find_dropped(changes, p->origin);
 
-    /* Feature level 2 saves no files. The last exported rows then stand for those of the drop. */
+    /* An export at feature level 2 saved no files. The last exported rows then stand for those of the drop. */
     p->kept = gone != NULL || (p->ranges.len > 0 && !is_saved(&step->location->state, p->origin));
     if (gone == NULL)
         return 0;
@@ -137,7 +137,7 @@ static int update_presence(struct lake_work *w, struct iceberg_partition *p)
         err = decide_kept(w, p);
     for (uint32_t i = 0; p->kept && i < p->file_count; i++) /* no row of it is looked up again */
         p->files[i].keys = (struct iceberg_keys){0};
-    if (p->kept && p->field_count == 0 && step->point->feature_level >= 3)
+    if (p->kept && p->field_count == 0)
         record_fields(step->contents, p);
     if (err != 0 || (live == NULL && p->kept))
         return err;
@@ -403,7 +403,7 @@ int lake_step_run(struct lake_step *step)
     TG_CHECK(changes == NULL ||
              (changes->after == contents->version && changes->version == point->version));
     struct lake_work *w = open_work(step, point->version, point->time_us);
-    w->files.has_keys = point->schema.key_model != KEY_DUPLICATE && point->feature_level >= 3;
+    w->files.has_keys = point->schema.key_model != KEY_DUPLICATE;
     w->only_loads = changes != NULL;
     for (uint32_t i = 0; changes != NULL && i < changes->version_count; i++) {
         w->only_loads &=

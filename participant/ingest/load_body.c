@@ -203,8 +203,7 @@ static void note_deletes(struct load_pipeline *pipeline, const struct row_batch 
 {
     const struct schema *schema = &pipeline->plan.schema;
 
-    if (schema->key_model != KEY_UNIQUE || !schema->merge_on_write ||
-        pipeline->plan.feature_level < 3)
+    if (schema->key_model != KEY_UNIQUE || !schema->merge_on_write)
         return;
     const uint8_t *signs = batch->columns[schema->column_count].fixed;
     for (uint32_t i = 0; i < batch->count && !pipeline->report.deletes; i++)
@@ -512,10 +511,6 @@ static int check_events(struct load_pipeline *pipeline)
     int err = event_keys_finish(&pipeline->events, !pipeline->options->framed &&
                                                        pipeline->options->source_key == NULL);
 
-    if (pipeline->events.needed_count > 0 && pipeline->plan.feature_level < 3)
-        return tg_fail(&pipeline->msg, TG_UNSUPPORTED,
-                       DORIS_ANALYSIS
-                       "Debezium's placeholders need feature level 3; finish the upgrade");
     while (pipeline->events.needed_count > 0 &&
            (err = context->scan_keys(context->scan_data, &scan, &reason)) == TG_NOT_YET) {
         if ((err = check_worker(pipeline, &pipeline->msg)) != 0)

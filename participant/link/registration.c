@@ -232,7 +232,14 @@ static void on_registered(void *data, const struct rpc_reply *reply)
         return;
     }
     if (response.feature_level < FEATURE_LEVEL_MIN) {
-        fence(m, TG_UNSUPPORTED, "the cluster " FEATURE_LEVEL_TOO_OLD);
+        struct tg_errmsg msg;
+
+        tg_fail(&msg, TG_UNSUPPORTED,
+                "the cluster is at feature level %u, but this release needs level %d; run "
+                "release " PREVIOUS_RELEASE
+                " on all nodes, without hold_feature_level, until the level has risen",
+                response.feature_level, FEATURE_LEVEL_MIN);
+        fence(m, TG_UNSUPPORTED, msg.text);
         return;
     }
     bool recovered = m->recovering;

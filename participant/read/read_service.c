@@ -648,14 +648,6 @@ static void on_point(void *data, int err, const struct tg_errmsg *msg,
     on_resolved(work, err, msg, resolved->bytes);
 }
 
-/* A coordinator of 0.2.0 ignores the request for a later piece, and lists all tables again. */
-static bool is_next_piece(const struct read_piece *asked,
-                          const struct msg_read_database_reply *piece)
-{
-    return piece->until_us == asked->until_us &&
-           (piece->table_count == 0 || piece->tables[0].point.table >= asked->first_table);
-}
-
 /* Takes the contents of `piece`. All but the tables is that of the first. */
 static void add_piece(struct msg_read_database_reply *all, struct msg_read_database_reply *piece)
 {
@@ -680,12 +672,6 @@ static void on_database(void *data, const struct rpc_reply *reply)
     int err = reply->err;
 
     if (err == 0 && (err = msg_read_database_reply_decode(reply->header, &piece)) == 0) {
-        if (work->database.rest.is_set && !is_next_piece(&work->database.rest, &piece)) {
-            msg_read_database_reply_close(&piece);
-            finish(work, TG_STALE,
-                   TG_ERRMSG("a coordinator of an older release took over the request; retry"));
-            return;
-        }
         bytes += record_memory(msg_read_database_reply_record, &piece);
         add_piece(&work->database, &piece);
     }

@@ -236,8 +236,7 @@ static void commit(struct rewrite *r, const char *label, bool even_if_empty,
 {
     struct buf names = BUF_INIT;
     /* It borrows the names, and is not closed. */
-    struct load_options options = {.timeout_ms = ROW_SINK_TIMEOUT_MS,
-                                   .commit_options.condition = sql_reads_condition(r->table)};
+    struct load_options options = {.timeout_ms = ROW_SINK_TIMEOUT_MS};
     struct load_request request = {.db = r->table->db,
                                    .table = r->table->name,
                                    .user = r->ctx->session->user,

@@ -18,7 +18,6 @@ struct row_sink_options {
     const uint32_t *columns; /* indexes in the table's schema, without duplicates */
     uint32_t column_count;   /* at least 1 */
     const char *partitions;  /* comma-separated; NULL for all */
-    struct commit_condition condition;
     bool overwrite;          /* the commit removes the other rows of `partitions` */
     bool partial;            /* other columns keep their values */
     bool deletes;            /* each row deletes its key */

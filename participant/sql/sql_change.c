@@ -69,7 +69,7 @@ static const char *mark_copies(struct change *c)
 {
     const struct msg_read_point_reply *point = &c->table.pinned.point;
 
-    if (c->statement->kind != SQL_UPDATE || point->feature_level < 3)
+    if (c->statement->kind != SQL_UPDATE)
         return NULL;
     for (uint32_t i = 0; i < point->schema.column_count; i++)
         c->copied[i] = i < point->schema.key_count ? '0'
@@ -89,7 +89,6 @@ static bool load_rows(struct change *c, const struct sql_output *output,
         .columns = c->indexes,
         .column_count = c->count,
         .partitions = select.partitions,
-        .condition = sql_reads_condition(&c->table),
         .deletes = c->statement->kind == SQL_DELETE,
         .has_stored_keys = true,
         .copied = mark_copies(c),

@@ -100,10 +100,8 @@ static void guard_overwrite(const struct query *q)
         const struct msg_read_point_reply *source = &q->tables[i].pinned.point;
 
         if (source->table == in->table.pinned.point.table &&
-            in->statement->tables[i].bound.at == READ_LATEST) {
+            in->statement->tables[i].bound.at == READ_LATEST)
             sql_reads_add_partitions(&in->table, in->options.partitions);
-            in->options.condition = sql_reads_condition(&q->tables[i]);
-        }
     }
 }
 

@@ -65,9 +65,6 @@ uint64_t sql_reads_reserve(struct sql_work *work, const struct read_set *reads, 
     bool granted = false;
     int err = 0;
 
-    for (uint32_t i = 0; i < reads->count; i++)
-        if (reads->tables[i].is_checked)
-            message.table = reads->tables[i].table; /* for a leader of 0.2.0 */
     snprintf(message.user, sizeof message.user, "%s", work->ctx.session->user);
     snprintf(message.label, sizeof message.label, "%s", label);
     atomic_store(&work->state, "waiting to reserve");
@@ -102,7 +99,7 @@ void sql_reads_prepare(struct sql_work *work, const struct sql_statement *statem
 {
     struct read_set *reads = &work->reads;
 
-    if (!is_kept(work) || reads->fingerprint != 0 || work->ctx.session->feature_level < 3)
+    if (!is_kept(work) || reads->fingerprint != 0)
         return;
     reads->fingerprint = fingerprint_of(work, statement);
     reads->reservation =
@@ -139,7 +136,7 @@ static struct read_set_entry begin_read(const struct sql_table *table, bool is_c
 
 static void finish_read(const struct sql_table *table, struct read_set_entry *read)
 {
-    table->work->can_check_reads |= table->pinned.point.feature_level >= 3;
+    table->work->has_recorded_table = true;
     read_set_add(&table->work->reads, read);
     record_close(read_set_entry_record, read);
 }
@@ -231,15 +228,6 @@ void sql_reads_add_partitions(const struct sql_table *table, const char *partiti
     finish_read(table, &read);
 }
 
-struct commit_condition sql_reads_condition(const struct sql_table *table)
-{
-    const struct msg_read_point_reply *point = &table->pinned.point;
-
-    if (point->feature_level >= 3)
-        return (struct commit_condition){0};
-    return (struct commit_condition){.since = point->version, .has_since = true};
-}
-
 /* ---- Committing ---- */
 
 bool sql_reads_has_earlier(const struct sql_work *work)
@@ -255,7 +243,7 @@ bool sql_reads_has_earlier(const struct sql_work *work)
 
 const struct read_set *sql_reads_for_load(const struct sql_work *work)
 {
-    return work->txn == NULL && work->can_check_reads && read_set_needs_check(&work->reads)
+    return work->txn == NULL && work->has_recorded_table && read_set_needs_check(&work->reads)
                ? &work->reads
                : NULL;
 }
@@ -270,7 +258,7 @@ void sql_reads_report(struct sql_work *work, struct msg_sql_reply *reply)
 {
     if (!is_kept(work) && !is_carried(work))
         return;
-    if (!work->can_check_reads || (work->ctx.err != 0 && !checks_all(work)))
+    if (!work->has_recorded_table || (work->ctx.err != 0 && !checks_all(work)))
         sql_reads_reset(work);
     reply->reads = work->reads;
     reply->snapshot_us = work->snapshot_us;

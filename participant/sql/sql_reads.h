@@ -19,8 +19,6 @@ void sql_reads_add_statement(struct sql_work *work, const struct sql_statement *
 void sql_reads_add_target(const struct sql_table *table);
 /* Makes the commit depend on these partitions of a target (comma-separated; NULL for all). */
 void sql_reads_add_partitions(const struct sql_table *table, const char *partitions);
-/* Below feature level 3, the condition that stands in for the check of reads; else none. */
-struct commit_condition sql_reads_condition(const struct sql_table *table);
 
 /* Whether a commit must check the reads of earlier statements, which a new attempt does not repeat. */
 bool sql_reads_has_earlier(const struct sql_work *work);

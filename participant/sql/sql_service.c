@@ -288,7 +288,6 @@ static void run_statement(struct sql_cursor *base)
     if (c->txn != NULL)
         sql_txn_leave(work, &c->last);
     sql_reads_report(work, &c->last);
-    memcpy(c->last.unseen_table, work->unseen_table, sizeof c->last.unseen_table);
 }
 
 /* ---- Requests ---- */

@@ -222,17 +222,13 @@ void sql_txns_close(struct sql_txns *txns)
 
 /* ---- Reads ---- */
 
-/* Without the written keys, any read of a written table may need them. At level 2 the coordinator
- * decides, because one of 0.2.0 sends a SELECT to any participant. */
+/* Without the written keys, any read of a written table may need them. */
 static void check_without_keys(struct sql_work *work, const struct sql_table *table)
 {
     const struct sql_transaction *transaction = &work->ctx.session->transaction;
 
     for (uint32_t i = 0; i < transaction->table_count; i++) {
-        if (transaction->tables[i] != table->pinned.point.table)
-            continue;
-        memcpy(work->unseen_table, table->name, sizeof work->unseen_table);
-        if (table->pinned.point.feature_level >= 3)
+        if (transaction->tables[i] == table->pinned.point.table)
             sql_fail(&work->ctx, TG_UNSUPPORTED, SQL_OWN_WRITES_ERROR, table->name);
     }
 }
@@ -577,8 +573,7 @@ static bool keep(struct sql_work *work, struct written_table *table, const struc
 /* Until a load reports a supplied AUTO_INCREMENT key, another session can generate it, and the commit would
  * replace that row. So the first such statements have loads of their own. Later ones are batched, on the
  * condition that nobody else changes the table. UPDATE and DELETE supply only stored keys. */
-static bool must_load_supplied_keys(struct sql_work *work, const struct statement_rows *s,
-                                    struct commit_condition *condition)
+static bool must_load_supplied_keys(struct sql_work *work, const struct statement_rows *s)
 {
     const struct auto_values *values = &s->preview.auto_values;
     struct sql_txn *txn = work->txn;
@@ -591,7 +586,6 @@ static bool must_load_supplied_keys(struct sql_work *work, const struct statemen
         return true;
     }
     sql_reads_add_partitions(s->table, NULL);
-    *condition = sql_reads_condition(s->table);
     return false;
 }
 
@@ -616,8 +610,7 @@ static bool collect(struct sql_work *work, struct written_table *table, struct s
     work->txn->sequence_use = SEQUENCE_UNUSED;
     rows->count = s->preview.result.loaded_rows;
     rows->generated = (struct auto_span){values->first, values->next};
-    if (s->preview.lacks_partition ||
-        must_load_supplied_keys(work, s, &rows->options->commit_options.condition) ||
+    if (s->preview.lacks_partition || must_load_supplied_keys(work, s) ||
         !keep(work, table, rows)) {
         /* The statement's own load generates other values. */
         if (generated == 0 && flush(work, table)) {

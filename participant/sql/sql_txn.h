@@ -49,7 +49,7 @@ bool sql_txn_begin_write(struct sql_work *work, const struct sql_statement *stat
 /* Says how the rows of the statement use the sequence column of their table. */
 void sql_txn_set_sequence_use(struct sql_work *work, enum sequence_use use);
 /* Checks a statement's complete input, and keeps it for a later load, which may take over and zero `options`.
- * Statements with the same `form` have the same options, apart from the condition. Returns true with the
+ * Statements with the same `form` have the same options. Returns true with the
  * result that a load would have had, or false if the statement needs a load of its own or has an error. */
 bool sql_txn_collect(struct sql_work *work, const struct sql_table *table, struct slice form,
                      struct load_options *options, struct slice body, struct load_result *result);

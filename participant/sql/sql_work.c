@@ -248,7 +248,6 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
     struct read_request request = {.kind = READ_SCAN, .bound = name->bound};
     const struct schema *schema = &table->pinned.point.schema;
     const struct sql_session *session = work->ctx.session;
-    const struct sql_transaction *transaction = &session->transaction;
 
     *table = (struct sql_table){.work = work};
     memcpy(table->db, name->db, sizeof table->db);
@@ -270,11 +269,6 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
                  "could not read table %s at SERIALIZABLE: the snapshot lacks a transaction that "
                  "may precede others in it; roll back and repeat the transaction",
                  name->table);
-    /* A 0.2.0 coordinator that has just started may not have applied the entry that raised the level. */
-    if (transaction->assumes_level_1)
-        sql_fail(&work->ctx, TG_STALE,
-                 "nothing was written: the coordinator does not know yet that the cluster supports "
-                 "transactions; retry");
     /* The time was converted before the table was known, in the zone that the coordinator had. */
     if (work->ctx.err == 0 && name->bound.at == READ_TIME && session->time_zone[0] == '\0' &&
         strcmp(session->cluster_zone, table->pinned.point.zones.cluster) != 0)

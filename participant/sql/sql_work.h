@@ -31,13 +31,12 @@ struct sql_work {
     _Atomic(const char *) state; /* a literal for SHOW PROCESSLIST, or NULL while it simply runs */
     struct sql_txn *txn;         /* sql_txn.h; NULL unless it writes within a transaction */
     /* The rest is set only for a client's statement. */
-    struct sql_txn *read_txn;      /* of a SELECT, if this node has its transaction's writes */
-    struct read_set reads;         /* sql_reads.h; the session's and the statement's */
-    bool can_check_reads;          /* the feature level allows it */
-    uint64_t snapshot_us;          /* as in sql_transaction */
-    uint64_t views_us;             /* a closed time before the first view was fetched, or 0 */
-    bool must_restart;             /* sql_tables_pin() has failed because of a concurrent change */
-    char unseen_table[NAME_BYTES]; /* as in msg_sql_reply */
+    struct sql_txn *read_txn; /* of a SELECT, if this node has its transaction's writes */
+    struct read_set reads;    /* sql_reads.h; the session's and the statement's */
+    bool has_recorded_table;  /* the statement has added a table to `reads` */
+    uint64_t snapshot_us;     /* as in sql_transaction */
+    uint64_t views_us;        /* a closed time before the first view was fetched, or 0 */
+    bool must_restart;        /* sql_tables_pin() has failed because of a concurrent change */
     char client[CLIENT_ADDRESS_BYTES];
     /* Waits for the next piece of the client's file, which is empty at its end and valid until the next
      * call. With the name "", it is a piece of the statement's text. */

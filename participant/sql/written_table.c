@@ -183,17 +183,6 @@ static bool append(struct txn_batch *batch, const struct txn_rows *rows)
     return true;
 }
 
-/* What holds since an earlier version holds since a later one. */
-static void add_condition(struct commit_condition *all, const struct commit_condition *added)
-{
-    if (added->has_since)
-        all->since = all->has_since ? MIN(all->since, added->since) : added->since;
-    if (added->has_version)
-        all->version = all->has_version ? MIN(all->version, added->version) : added->version;
-    all->has_since |= added->has_since;
-    all->has_version |= added->has_version;
-}
-
 static struct txn_batch *add_batch(struct written_table *table, const struct txn_rows *rows)
 {
     struct txn_batch *batch =
@@ -221,10 +210,7 @@ bool written_table_add(struct written_table *table, const struct txn_rows *rows)
 
     if (batch == NULL)
         batch = add_batch(table, rows);
-    else if (append(batch, rows))
-        add_condition(&batch->options.commit_options.condition,
-                      &rows->options->commit_options.condition);
-    else
+    else if (!append(batch, rows))
         batch = NULL;
     for (uint32_t i = 0; batch != NULL && numbers != NULL && i < rows->keys->rows; i++)
         serials_of(table)[numbers[i]] = batch->serial;

@@ -187,13 +187,6 @@ void ddl_alter_find_timestamp(struct statement *stmt, const struct schema *schem
     }
 }
 
-static bool omits_attributes(const struct schema_column *given, const struct schema_column *old)
-{
-    return (given->default_kind == DEFAULT_NONE && old->default_kind != DEFAULT_NONE &&
-            old->default_kind != DEFAULT_NULL) ||
-           (old->updates_now && !given->updates_now);
-}
-
 void ddl_alter_choose_dialect(struct statement *stmt, const struct schema *schema)
 {
     const bool is_mysql = declared_dialect(schema) == TABLE_DIALECT_MYSQL;
@@ -205,7 +198,6 @@ void ddl_alter_choose_dialect(struct statement *stmt, const struct schema *schem
         /* A column can have MySQL's meaning in any table. */
         ddl_mysql_apply_dialect(&list[i].column, &stmt->forms[i],
                                 is_mysql || (old != NULL && old->mysql_type != NULL));
-        stmt->change.follows_dialect |=
-            is_mysql && old != NULL && omits_attributes(&list[i].column, old);
     }
+    stmt->change.follows_dialect = true;
 }

@@ -61,12 +61,13 @@ static void widen(struct schema_column *column, struct column_form *form)
 
 void ddl_mysql_apply_dialect(struct schema_column *column, struct column_form *form, bool is_mysql)
 {
-    form->needs_dialect = !is_mysql && !form->is_marked &&
-                          (declared_type_is_timestamp(column) || declared_type_is_uuid(column));
+    const bool keeps_declared_type =
+        form->is_marked || declared_type_is_time(column) || declared_type_has_members(column) ||
+        declared_type_is_timestamp(column) || declared_type_is_uuid(column);
+
     if (is_mysql) {
         widen(column, form);
-    } else if (!form->is_marked && !declared_type_is_time(column) &&
-               !declared_type_has_members(column) && !form->needs_dialect) {
+    } else if (!keeps_declared_type) {
         free(column->mysql_type);
         column->mysql_type = NULL;
     }

@@ -87,9 +87,8 @@ static void close_sets(struct declared_type sets[PARTITION_COLUMNS_MAX])
         declared_type_close(&sets[i]);
 }
 
-/* Appends a literal to the key, and stores it in *value unless that is NULL. Returns whether
- * a column that is_normalized gave it another spelling. */
-static bool parse_literal(struct sql_lexer *lexer, const struct schema_column *column,
+/* Appends a literal to the key, and stores it in *value unless that is NULL. */
+static void parse_literal(struct sql_lexer *lexer, const struct schema_column *column,
                           struct declared_type *set, struct buf *key, union type_value *value)
 {
     struct buf text = BUF_INIT;
@@ -101,9 +100,6 @@ static bool parse_literal(struct sql_lexer *lexer, const struct schema_column *c
     else
         sql_lexer_fail(lexer, "a partition value");
     normalize(column, set, &text);
-    const bool is_respelled =
-        lexer->err == 0 && column->is_normalized &&
-        !slice_equal(buf_slice(&text), slice_of(lexer->token.text, lexer->token.len));
     check_memory(lexer, buf_cstr(&text) != NULL);
     if (lexer->err == 0 && !partition_key_parse(column->type, buf_slice(&text), key))
         sql_lexer_fail_at(lexer, TG_INVALID,
@@ -113,7 +109,6 @@ static bool parse_literal(struct sql_lexer *lexer, const struct schema_column *c
         type_parse(column->type, (const char *)text.data, text.len, NULL, value);
     sql_lexer_step(lexer);
     buf_close(&text);
-    return is_respelled;
 }
 
 /* Columns at their minimum are left off the end. As in Doris, NULL then counts as that minimum. */
@@ -135,8 +130,7 @@ static void parse_bound(struct sql_lexer *lexer, struct statement *stmt, struct 
         if (is_max)
             buf_append_u8(key, PARTITION_KEY_END);
         else
-            stmt->respells_partition |=
-                parse_literal(lexer, column_of(stmt, i), &sets[i], key, NULL);
+            parse_literal(lexer, column_of(stmt, i), &sets[i], key, NULL);
         check_memory(lexer, key->err == 0 && min.err == 0);
         if (lexer->err == 0 && !ended &&
             !slice_equal(slice_of(key->data + start, key->len - start), buf_slice(&min)))
@@ -188,8 +182,7 @@ static void parse_list_value(struct sql_lexer *lexer, struct statement *stmt,
         if (sql_lexer_take(lexer, "NULL"))
             partition_key_add_null(&key);
         else
-            stmt->respells_partition |=
-                parse_literal(lexer, column_of(stmt, i), &sets[i], &key, NULL);
+            parse_literal(lexer, column_of(stmt, i), &sets[i], &key, NULL);
     }
     if (is_tuple)
         sql_lexer_expect(lexer, ")");

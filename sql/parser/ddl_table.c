@@ -121,7 +121,6 @@ static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const
     } else if (strcasecmp(name, "dialect") == 0) {
         if (strcasecmp(value, "doris") != 0 && strcasecmp(value, "mysql") != 0)
             return sql_lexer_fail_at(lexer, TG_INVALID, "dialect must be doris or mysql");
-        stmt->names_dialect = true;
         stmt->schema.dialect =
             strcasecmp(value, "mysql") == 0 ? TABLE_DIALECT_MYSQL : TABLE_DIALECT_DORIS;
     } else if (strcasecmp(name, "concurrency") == 0) {

@@ -27,10 +27,9 @@ enum { ITEM_BYTES = 32, DAY_SECONDS = 24 * 3600 };
     "format timezone jsonpaths json_root enclose escape unique_key_update_mode "            \
     "partial_update_new_key_behavior exec_mem_limit send_batch_parallelism workload_group " \
     "priority"
-#define LEVEL_3_PROPERTIES "s3.credentials s3.role_arn s3.external_id s3.sse s3.kms_key_id"
 #define STORE_PROPERTIES                                                                 \
     "s3.endpoint s3.region s3.access_key s3.secret_key s3.session_token use_path_style " \
-    "ssl.ca.pem " LEVEL_3_PROPERTIES
+    "ssl.ca.pem s3.credentials s3.role_arn s3.external_id s3.sse s3.kms_key_id"
 #define FILE_HEADERS "skip_lines compress_type line_delimiter column_separator"
 #define FILE_FORMATS \
     "csv csv_with_names csv_with_names_and_types json arrow parquet mysql_text postgres_text"
@@ -61,18 +60,6 @@ bool job_property_gives_access(const char *name)
 bool job_uses_node_identity(const struct job *job)
 {
     return properties_get(&job->source, "s3.credentials") != NULL;
-}
-
-const char *job_level_3_property(const struct job *job)
-{
-    for (uint32_t i = 0; i < job->source.count; i++)
-        if (is_in(job->source.list[i].name, LEVEL_3_PROPERTIES " catalog.type"))
-            return job->source.list[i].name;
-    if (job_rejected_table(job) != 0)
-        return "rejected_table";
-    if (job_has_envelope(job))
-        return "envelope";
-    return job->lake.is_database ? "the export of a database" : NULL;
 }
 
 static int parse_number(const char *name, const char *text, uint64_t min, uint64_t max,

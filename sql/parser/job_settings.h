@@ -17,7 +17,5 @@ bool job_property_gives_access(const char *name);
 
 /* Whether the job acts with the cloud identity of the participants, which needs ADMIN_PRIV. */
 bool job_uses_node_identity(const struct job *job);
-/* The name of a property that needs feature level 3, or NULL. */
-const char *job_level_3_property(const struct job *job);
 
 #endif

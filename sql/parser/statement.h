@@ -85,7 +85,6 @@ struct column_form {
     bool is_widened;  /* its type already holds what MySQL's does */
     bool was_boolean; /* written as BOOLEAN, and stored as TINYINT(1) */
     bool is_primary;
-    bool needs_dialect;   /* its mysql_type would imply MySQL's, unless Doris's is recorded */
     bool is_bare_decimal; /* without a precision, whose default depends on the dialect */
     bool is_marked;       /* it has the attribute MYSQL, as SHOW CREATE TABLE prints it */
 };
@@ -122,8 +121,6 @@ struct statement {
     /* CREATE TABLE and ALTER TABLE */
     struct column_form forms[COLUMNS_MAX]; /* by declared position, or by clause of `change` */
     struct partition_map partitions;       /* owned; only names for DROP and TRUNCATE */
-    bool names_dialect;                    /* in a property */
-    bool respells_partition;               /* a value was changed by a column that is_normalized */
     struct dynamic_properties dynamic;
     size_t definitions_at; /* ADD PARTITION: offset of the text that is not parsed yet */
     bool has_retention_seconds;

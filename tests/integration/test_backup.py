@@ -287,46 +287,6 @@ def test_labels_match_the_rows(cluster):
     assert sorted(row[1] for row in found) == sorted(old)
 
 
-@pytest.mark.long
-def test_changes_during_a_backup_at_level_2(cluster):
-    c, folder = start(cluster, coordinator=[*tide.AGGRESSIVE_EXPIRY, "hold_feature_level=true"])
-    c.create_table("a", "k INT, v INT")
-    c.sql("CREATE TABLE d.b (k INT, v INT) PARTITION BY LIST(k) (PARTITION p VALUES IN (1))")
-
-    def write_both(label):
-        headers = {"txn_operation": "begin", "label": label}
-        txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", headers).json()
-        for table in "ab":
-            c.load_ok(table, "1\t1\n", {"txn_id": txn["txn_id"], "two_phase_commit": "true"})
-        c.commit(txn["txn_id"])
-        call(c, "POST", "d/b/_clean?keep=1")
-
-    def change():
-        c.sql("ALTER TABLE d.b DROP PARTITION p")
-        c.sql("ALTER TABLE d.b ADD PARTITION p VALUES IN (1)")
-        c.sql("ALTER TABLE d.b RENAME COLUMN v w")
-        write_both("third")
-
-    write_both("first")
-    expire, later = once("/d/_backup", lambda: write_both("second")), once("/_labels", change)
-    with proxy(c, lambda request: expire(request) or later(request)) as url:
-        backup(url, "create", folder, "-D", "d")
-    assert call(c, "GET", "d/b/_hold").json()["data"]["holds"] == []
-    backup(c.address(), "restore", folder, "-D", "e")
-    assert c.scan("a", db="e") == c.scan("b", "&columns=k,v", "e") == [["1", "1"]] * 2
-    assert [c.load_state(label, "e") for label in ("second", "third")] == ["VISIBLE", "UNKNOWN"]
-
-    def replace():
-        c.sql("DROP TABLE e.a")
-        c.create_table("a", "k INT", db="e")
-        c.load_ok("a", "1\n", db="e")
-
-    with proxy(c, once("/_labels", replace)) as url:
-        assert "was replaced" in backup(url, "create", f"{folder}2", "-D", "e", status=1)
-    assert "table e.a" in backup(c.address(), "verify", f"{folder}2", status=1)
-    assert call(c, "GET", "e/b/_hold").json()["data"]["holds"] == []
-
-
 def test_failures(cluster):
     c, folder = start(cluster)
     c.create_table("t", "k INT, v STRING", buckets=4)
@@ -452,28 +412,11 @@ def copy_database(c, folder):
 
 
 @pytest.mark.long
-def test_level_2_refuses_definitions_that_it_would_change(cluster):
-    c, folder = start(cluster)
-    run_script(
-        c,
-        """CREATE TABLE plain (k INT); CREATE TABLE spelled (k UUID PRIMARY KEY);
-        CREATE TABLE marked (k INT PRIMARY KEY, u INT UNIQUE)""",
-    )
-    backup(c.address(), "create", folder, "-D", "d")
-    held = cluster(coordinator=["hold_feature_level=true"])
-    output = backup(held.address(), "restore", folder, status=1)
-    assert re.findall(r"table d\.(\w+): .* feature level 3", output) == ["spelled", "marked"]
-    definition, rows = contents(c, "d")["plain"]
-    fixed = definition.replace("BUCKETS AUTO", "BUCKETS 10")  # as for any new table at that level
-    assert contents(held, "d") == {"plain": (fixed, rows)}
-
-
-@pytest.mark.long
-def test_route_that_a_proxy_refuses_is_not_taken_for_level_2(cluster):
+def test_restore_stops_if_it_cannot_skip_ids(cluster):
     c, folder = start(cluster)
     backup(c.address(), "create", folder, "-D", "d")
-    with proxy(c, lambda _: False, unknown_route="/api/_backup_hold") as url:
-        assert "_backup_hold failed" in backup(url, "restore", folder, "-D", "e", status=1)
+    with proxy(c, lambda _: False, unknown_route="/api/_skip_ids") as url:
+        assert "could not start" in backup(url, "restore", folder, "-D", "e", status=1)
     assert databases(c) == {"d"}
 
 

@@ -316,25 +316,6 @@ def test_leased_delete_conflicts_with_a_precommit(cluster):
     assert rows_of(c, table) == [[1, "v", 5]]
 
 
-@pytest.mark.long
-def test_delete_that_was_precommitted_at_level_2(cluster):
-    c = cluster(coordinator=["hold_feature_level=true"])
-    c.sql("CREATE DATABASE d")
-    c.load_ok(table := create(c), "1\tv\t0")
-    headers, update = ENVELOPE | {"two_phase_commit": "true"}, lines(change("u", 1, 5))
-    txn = c.load_ok(table, lines(change("d", 1)), headers)["TxnId"]
-    tide.assert_load_failed(c.load(table, update, headers), "feature level 3")
-    node = c.coordinators[0]
-    node.stop()
-    node.set_option("hold_feature_level", "false")
-    node.start()
-    c.wait_ready()
-    tide.wait_until("the level is raised", lambda: node.metric("tidegate_feature_level") == 3)
-    tide.assert_load_failed(c.load(table, update, headers), f"precommitted transaction {txn}")
-    c.commit(txn)
-    assert rows_of(c, table) == []
-
-
 def test_row_is_deleted_in_the_same_transaction(c):
     c.load_ok(table := create(c), lines(change("c", 1)), ENVELOPE)
     txn = begin(c)

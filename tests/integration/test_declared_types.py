@@ -339,31 +339,6 @@ def test_definitions_survive_changes_and_backups(c, db, tmp_path):
     assert run(db, f"INSERT INTO t VALUES (upper('{UUID}'), 1); SELECT k FROM t") == [UUID]
 
 
-@pytest.mark.long
-def test_definitions_before_feature_level_3(cluster):
-    held = cluster(coordinator=["hold_feature_level=true"])
-    with connect(held.coordinators[0], autocommit=True) as db:
-        run(
-            db,
-            """CREATE DATABASE d; USE d; CREATE TABLE u (k LARGEINT);
-            CREATE TABLE t (k UUID PRIMARY KEY, n INT UNIQUE DEFAULT 1, d DATE NOT NULL DEFAULT 0);
-            ALTER TABLE t ADD s CHAR(2) UNIQUE, MODIFY n BIGINT DEFAULT 2;
-            CREATE UNIQUE INDEX i ON t (s)""",
-        )
-        refuse(
-            db,
-            "feature level 3",
-            f"""ALTER TABLE t MODIFY n BIGINT;
-            CREATE TABLE v (k INT) PROPERTIES ('dialect' = 'mysql');
-            CREATE TABLE v (k UUID) PARTITION BY LIST(k)
-                (PARTITION p VALUES IN ('{UUID.upper()}'))""",
-        )
-        swap = f"""CREATE TABLE v (k UUID, a INT, b INT) UNIQUE KEY(k);
-            ALTER TABLE v ADD at TIMESTAMP AFTER k; INSERT INTO v VALUES ('{UUID}', NULL, 1, 2);
-            UPDATE v SET a = b, b = a; SELECT b FROM v"""
-        assert run(db, swap) == [1]
-
-
 def test_a_unique_prefix_of_the_key_refuses_upserts(c, db):
     run(
         db,

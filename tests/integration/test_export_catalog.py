@@ -317,15 +317,9 @@ def test_invalid_settings(shared):
 
 
 @pytest.mark.long
-def test_restricted_host_and_feature_level(cluster, tmp_path, catalog):
+def test_restricted_host(cluster, tmp_path, catalog):
     c = cluster(participant=[f"export_folders={tmp_path}", "job_denied_hosts=127.0.0.0/8"])
     c.lake = tmp_path
     c.sql("CREATE DATABASE d")
     catalog.export(c, "restricted").start().wait_paused("127.0.0.1")
     assert catalog.table is None
-
-    held = start(cluster, tmp_path, coordinator=["hold_feature_level=true"])
-    export = catalog.export(held, "held")
-    properties = ", ".join(f"'{name}' = '{value}'" for name, value in export.properties.items())
-    create = f"CREATE EXPORT @ ON @ TO '{export.folder}' PROPERTIES ({properties})"
-    assert "needs feature level 3" in refusal(export, create)

@@ -178,30 +178,6 @@ def test_small_keyed_files_are_merged_by_size(shared):
     assert table.data_files(37).keys() >= table.deletes(38).keys() != set()
 
 
-@pytest.mark.long
-def test_files_of_feature_level_2_get_key_files(cluster, tmp_path):
-    c = start(cluster, tmp_path, coordinator=["hold_feature_level=true"])
-    export = Export(c, "t", "(k INT, v INT) UNIQUE KEY(k)")
-    export.insert(range(0, 160, 2))
-    first = set(export.start().check().files(1))
-    export.insert([1, 3, 100], 1)
-    second = set(export.check().files(2))
-    assert len(first - second) == 2 and not any("keys" in name for name in export.objects())
-    export.sql("PAUSE EXPORT @")
-    change = "ALTER EXPORT @ PROPERTIES ('write_mode' = 'merge-on-read')"
-    assert "feature level" in str(export.sql(change, fails=True))
-    (coordinator,) = c.coordinators
-    coordinator.stop()
-    coordinator.set_option("hold_feature_level", "false")
-    coordinator.start()
-    wait_until("the level is raised", lambda: c.leader().metric("tidegate_feature_level") == 3)
-    export.sql(change)
-    export.sql("RESUME EXPORT @")
-    export.insert([1, 5, 158], 2)
-    table = export.check()
-    assert second < set(table.files(3)) and len(table.deletes(3)) == 2
-
-
 def interrupt_first_round(c, server, name, model="UNIQUE"):
     """Returns an export that has paused at its 30th data file, and the names of the others."""
     written = []

@@ -683,19 +683,6 @@ def test_a_statement_reads_its_views_at_that_instant(d, other):
 
 
 @pytest.mark.long
-def test_at_feature_level_2_only_written_partitions_are_checked(cluster):
-    d = Database(cluster(coordinator=["hold_feature_level=true"]))
-    d.other("INSERT INTO t VALUES (1, 1)", "REPLACE INTO t SELECT k, 2 FROM t")
-    d.other("LOCK TABLES t WRITE", "SELECT * FROM t", "UPDATE t SET v = 3", "UNLOCK TABLES")
-    s = d.session()
-    s("UPDATE t SET v = 4", "COMMIT", "DELETE FROM t")
-    d.other("INSERT INTO t VALUES (2, 2)")
-    assert not succeeds(s, "COMMIT")
-    with pytest.raises(pymysql.Error, match="feature level"):
-        s(SERIALIZABLE, "SELECT * FROM t")
-
-
-@pytest.mark.long
 def test_a_canceled_select_keeps_its_transaction_and_its_reads(d):
     d.c.load_ok("u", b"1\tx\n" * 20000, db=d.name)
     s = d.session(init_command=SERIALIZABLE)

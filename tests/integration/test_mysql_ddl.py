@@ -391,14 +391,6 @@ def test_boolean_takes_words_as_defaults(db):
     assert query(db, "SELECT a, b FROM t") == [(1, 0)]
 
 
-def test_boolean_waits_until_all_participants_take_words(cluster):
-    held = cluster(coordinator=["hold_feature_level=true"])
-    held.sql("CREATE DATABASE d")
-    held.sql("CREATE TABLE t (k INT, a TINYINT(1))", "d")
-    for statement in "CREATE TABLE u (k INT, b BOOLEAN)", "ALTER TABLE t ADD b BOOL":
-        assert "needs feature level 3" in held.sql(statement, "d", fails=True)
-
-
 def test_a_copy_by_select_has_the_stored_types(c, db):
     query(db, "CREATE TABLE t (s VARCHAR(5), b BOOLEAN) ENGINE=OLAP")
     query(db, "CREATE TABLE u AS SELECT * FROM t")

@@ -287,46 +287,25 @@ def test_growth_after_recovery(unnumbered):
     assert c.scan("t") == [["1"], ["2"]]
 
 
-def configure_ids(c):
-    """Kills the nodes, and gives the coordinators the options and files of configured ids."""
-    entries = [f"{n.id}={n.raft}:{port(n.rpc)}:{port(n.http)}" for n in c.coordinators]
-    for node in c.nodes():
-        node.kill()
-    for node in c.coordinators:
-        node.set_option("coordinator_id", node.id)
-        node.set_option("coordinators", ",".join(entries))
-        node.set_option("bootstrap", "true")
-        for name in ("raft_port", "rpc_port", "http_port"):
-            node.set_option(name, 1)  # the list overrides them
-        for name in ("members", "initial_members"):
-            Path(node.data, name).unlink()
-
-
-def test_list_with_ids(cluster):
+def test_directories_without_lists_of_members(cluster):
+    """A cluster that was formed with configured ids may have none."""
     c = cluster(3, 1, OPTIONS)
     first = c.coordinators[0]
     start_with_table(c)
     c.load_ok("t", b"1\n")
     c.wait_equal_states()
-    configure_ids(c)
+    for node in c.nodes():
+        node.kill()
+    for node in c.coordinators:
+        node.set_option("bootstrap", "true")
+        for name in ("members", "initial_members"):
+            Path(node.data, name).unlink()
     first.wipe()
     c.start_stopped()
     c.wait_ready()
     assert sorted(c.members()) == [2, 3, 4]
-    assert "deprecated name=coordinator_id" in first.log()
-    assert f"coordinators = {first.rpc}," in first.log()
     c.load_eventually("t", b"2\n", {"label": "after"})
     assert c.scan("t", node=first.http) == [["1"], ["2"]]
-
-
-def test_join_option_forms_no_cluster(cluster):
-    c = cluster(1, 1, OPTIONS)
-    (node,) = c.coordinators
-    configure_ids(c)
-    node.wipe()
-    node.set_option("join", "true")
-    start_and_wait_for(node, "deprecated name=join")
-    wait_until("it waits", lambda: "a cluster has existed" in node.why_unready())
 
 
 @pytest.mark.slow

@@ -396,7 +396,7 @@ def test_rejected_table_takes_no_change_event(cluster, broker):
 
 
 @pytest.mark.long
-def test_rejected_table_in_grants_backups_and_upgrades(cluster, broker, tmp_path):
+def test_rejected_table_in_grants_and_backups(cluster, broker, tmp_path):
     def create(c, properties, user="root", name="t"):
         source = f"'kafka_broker_list' = '{broker.address}', 'kafka_topic' = 't'"
         sql = f"CREATE ROUTINE LOAD d.{name} ON t PROPERTIES ({properties}) FROM KAFKA ({source})"
@@ -406,11 +406,8 @@ def test_rejected_table_in_grants_backups_and_upgrades(cluster, broker, tmp_path
         )
         return tide.request(c.address(), "POST", "/api/query/default_cluster", body, auth).text()
 
-    c, held = cluster(), cluster(coordinator=["hold_feature_level=true"])
-    for each in c, held:
-        with_rejected_table(each).create_table("t", "k INT")
-    for properties in "'rejected_table' = 'bad'", "'envelope' = 'debezium'":
-        assert "feature level 3" in create(held, properties)
+    c = cluster()
+    with_rejected_table(c).create_table("t", "k INT")
     c.create_table("keyed", REJECTED, "UNIQUE")
     c.create_table("narrow", "job INT")
     for table in "t", "keyed", "narrow", "missing":

@@ -266,13 +266,6 @@ def test_the_identity_is_for_administrators(cluster, cloud):
         assert message in as_user(load_statement(cloud, **properties))
 
 
-def test_the_properties_need_level_3(cluster, cloud):
-    c = start(cluster, cloud, "none", coordinator=["hold_feature_level=true"])
-    body = json.dumps({"stmt": load_statement(cloud)})
-    response = tide.request(c.address(), "POST", "/api/query/default_cluster/d", body)
-    assert "s3.credentials needs feature level 3" in response.text()
-
-
 def backup(c, cloud, source, *args, status=0, **variables):
     env = environment(cloud.s3.url) | {"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": ""}
     env |= cloud.variables(source) | {"TIDEGATE_S3_KMS_KEY_ID": "lake"} | variables

@@ -2,12 +2,47 @@
 """A rolling upgrade under load, as docs/operate/upgrading.md describes it."""
 
 import re
+from pathlib import Path
 
 import pytest
 
 import background
 import next_version
 import tide
+
+
+@pytest.mark.long
+def test_every_coordinator_takes_a_snapshot_once_the_level_has_risen(cluster):
+    c = cluster(3, 1, coordinator=["hold_feature_level=true"])
+
+    def files(node, pattern):
+        return list(Path(node.data, "raft").glob(pattern))
+
+    def wait_snapshot(node):
+        tide.wait_until(f"{node} has a snapshot", lambda: files(node, "snapshot-*.meta"))
+
+    c.wait_equal_states()
+    for node in c.coordinators:
+        node.stop()
+        assert not files(node, "snapshot-*")
+        node.set_option("hold_feature_level", "false")
+    crashed = c.coordinators[0]
+    segments = {path: path.read_bytes() for path in files(crashed, "0*")}
+    c.start_stopped()
+    for node in c.coordinators:
+        wait_snapshot(node)
+
+    # Leave the directory as a crash before the snapshot would.
+    crashed.kill()
+    for path in files(crashed, "snapshot-*"):
+        path.unlink()
+    for path, content in segments.items():
+        path.write_bytes(content)
+    crashed.start()
+    wait_snapshot(crashed)
+    c.sql("CREATE DATABASE d")
+    c.wait_equal_states()
+    assert [len(files(node, "snapshot-*.meta")) for node in c.coordinators] == [1, 1, 1]
 
 
 @pytest.mark.slow

@@ -15,7 +15,7 @@ struct slice golden_read(const char *name, const struct buf *fresh, uint8_t byte
     char path[PATH_MAX];
     const char *folder = getenv("TIDEGATE_WRITE_GOLDEN");
     const char *source = getenv("TIDEGATE_SOURCE");
-    if (folder != NULL) {
+    if (folder != NULL && fresh != NULL) {
         snprintf(path, sizeof path, "%s/%s", folder, name);
         FILE *file = fopen(path, "wb");
         assert_non_null(file);

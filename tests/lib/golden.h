@@ -8,7 +8,7 @@
 enum { GOLDEN_BYTES_MAX = 1 << 20 };
 
 /* Reads a sample into `bytes`, or fails the test. If TIDEGATE_WRITE_GOLDEN names a folder, it first writes
- * `fresh` there, and reads that. */
+ * `fresh` there, and reads that. `fresh` is NULL for a sample that this build cannot write. */
 struct slice golden_read(const char *name, const struct buf *fresh,
                          uint8_t bytes[GOLDEN_BYTES_MAX]);
 

@@ -58,8 +58,8 @@ def macro(name):
 
 # file -> {pattern: text to insert after its first match}
 INSERTIONS = {
+    "common/proto/feature.h": {r"FEATURE_LEVEL_MAX = ": "1 + "},
     "common/proto/msg_register.h": {
-        r"FEATURE_LEVEL_MAX = ": "1 + ",
         macro("MSG_HEARTBEAT_FIELDS"): " F(ADDED(BOOL), next)",
     },
     "participant/link/registration.c": {

@@ -70,7 +70,7 @@ int state_builder_apply(struct state_builder *builder, const struct command *com
                                                              : NULL;
 
     /* A node supports the cluster's level unless the test gives another. */
-    if (level != NULL && *level == 0 && builder->state.feature_level > 1)
+    if (level != NULL && *level == 0)
         *level = builder->state.feature_level;
     run_batch(builder, &copy, 0);
     return builder->last.err;
@@ -121,7 +121,7 @@ void state_builder_init_at(struct state_builder *builder, uint32_t feature_level
     builder->next_request = 1;
     builder->next_nonce = 1;
     struct command command = {.type = COMMAND_CLUSTER_INIT};
-    command.cluster_init.feature_level = feature_level > 1 ? feature_level : 0;
+    command.cluster_init.feature_level = feature_level;
     SET(command.cluster_init.uuid, "00000000-0000-4000-8000-00000000c1c1");
     TG_CHECK(state_builder_apply(builder, &command) == 0);
 }

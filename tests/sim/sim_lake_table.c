@@ -76,7 +76,7 @@ int __wrap_read_pin_snapshot(struct read_service *service, const struct read_req
         .version = version,
         .time_us = 1 + version,
         .schema = table->schema,
-        .feature_level = table->feature_level,
+        .feature_level = FEATURE_LEVEL_MAX,
         .partitions = {.count = PARTITIONS,
                        .list = tg_must_calloc(PARTITIONS, sizeof(struct partition))},
         .tablet_count = PARTITIONS * BUCKETS,

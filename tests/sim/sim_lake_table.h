@@ -18,7 +18,6 @@ struct sim_lake_row {
 struct sim_lake_table {
     struct sim_world *world;
     enum key_model model;
-    uint32_t feature_level;
     bool has_collisions; /* of the hashes of keys */
 
     version_t version;

@@ -255,9 +255,7 @@ static void step(void)
     struct task *task = &sim.tasks[sim_world_below(world, TASKS_MAX)];
 
     sim_lake_table_change(&sim.table);
-    if (sim_world_chance(world, 50))
-        sim.table.feature_level = 3;
-    if (sim.table.feature_level == 3 && sim_world_chance(world, 80))
+    if (sim_world_chance(world, 80))
         round->merge_on_read = !round->merge_on_read;
     if (sim_world_chance(world, 100))
         sim.next.tags[sim_world_below(world, TAGS)].version =
@@ -311,7 +309,6 @@ static void run_seed(uint64_t seed)
     sim.table =
         (struct sim_lake_table){.world = world,
                                 .model = sim_world_chance(world, 200) ? KEY_DUPLICATE : KEY_UNIQUE,
-                                .feature_level = sim_world_chance(world, 300) ? 2 : 3,
                                 .has_collisions = sim_world_chance(world, 200)};
     sim.next = (struct task){.round = {.store.location = LOCATION,
                                        .cluster = "c",

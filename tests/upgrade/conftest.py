@@ -5,16 +5,18 @@ Environment:
     TIDEGATE_RELEASE_BIN  directory of that release's programs, to use instead
 """
 
+import contextlib
 import os
 import shutil
 import subprocess
 
 import pytest
 
+import kafka_mock
 import tide
 from object_server import ObjectServer
 
-RELEASE, COMMIT = "0.2.0", "c97d50aa72c20b86c18fd1c860189c77df5ee9a7"
+RELEASE, COMMIT = "0.3.0", "82cb2fc0bc75deb0e27439e95357ea91a7dedf7c"
 
 
 def build_release():
@@ -50,3 +52,10 @@ def s3():
     with ObjectServer() as server:
         server.objects.update({"a.tsv": b"1\ta\n", "b.tsv": b"2\tb\n"})
         yield server
+
+
+@pytest.fixture
+def broker():
+    with contextlib.closing(kafka_mock.Broker()) as mock:
+        mock.create_topic("streamed")
+        yield mock

@@ -1,15 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An archive that began at feature level 1 gives the same answers once it has newer rows."""
+"""An archive that began at an earlier level gives the same answers once it has newer rows."""
 
 import uuid
 
 import tide
-from test_level_1 import HELD, raise_level
+from test_earlier_levels import prepare_upgrade, start_held
 from test_release import upgrade_at_once
 
 
 def test_archive_with_rows_of_both_releases(release, cluster):
-    c = cluster(1, 1, [HELD, "archive_after_s=0", "timeline_memory=1"], programs=release)
+    c = start_held(cluster, release, ["archive_after_s=0", "timeline_memory=1"])
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT")
     labels = []
@@ -34,7 +34,7 @@ def test_archive_with_rows_of_both_releases(release, cluster):
 
     load_and_archive()
     before = history()
-    raise_level(c)
+    prepare_upgrade(c)
     upgrade_at_once(c)
     c.wait_load_state(labels[0], "VISIBLE")
     load_and_archive()

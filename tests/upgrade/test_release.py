@@ -13,10 +13,8 @@ import threading
 from urllib.parse import quote
 
 import pymysql
-import pytest
 
 import background
-import kafka_mock
 import routine_load
 import tide
 from features import MODELS, Features
@@ -24,7 +22,7 @@ from lake_features import LakeFeatures
 from mysql_client import connect, query
 from object_server import with_s3
 
-LEVEL = 3
+LEVEL = 4
 READER = tide.basic_auth("reader", "secret")
 NOW = datetime.datetime.now(datetime.UTC)
 TYPES = {
@@ -78,16 +76,15 @@ def call(c, method, path):
     return response["data"]
 
 
-def populate(c, db, s3, utc_offset=0):
+def populate(c, db, s3):
     """Creates a database with data of every kind that feature level 1 has."""
-    now = NOW + datetime.timedelta(hours=utc_offset)
 
     def load(table, *rows, **headers):
         body = "".join("\t".join(map(str, row)) + "\n" for row in rows)
         c.load_ok(table, body.encode(), headers, db=db)
 
     def hours_ago(hours):
-        return f"{now - datetime.timedelta(hours=hours):%Y-%m-%d %H:%M:%S}"
+        return f"{NOW - datetime.timedelta(hours=hours):%Y-%m-%d %H:%M:%S}"
 
     c.sql(f"CREATE DATABASE {db}")
     for name, definition in TABLES.items():
@@ -116,7 +113,7 @@ def populate(c, db, s3, utc_offset=0):
     call(c, "POST", f"/api/{db}/altered/_restore?version=5")
     load("listed", (1, 1), (2, 2))
     load("listed", (3, 3), overwrite="true")
-    load("daily", (1, now.date()))
+    load("daily", (1, NOW.date()))
     # Read in another zone, both rows or neither would have expired.
     load("expiring", (1, hours_ago(0)), (2, hours_ago(4)))
     c.sql(
@@ -231,13 +228,6 @@ def table_features(c, exports):
         assert len(workload.model.versions) > 10, workload.counts
 
 
-@pytest.fixture
-def broker():
-    with contextlib.closing(kafka_mock.Broker()) as mock:
-        mock.create_topic("streamed")
-        yield mock
-
-
 def test_rolling_upgrade(release, cluster, s3, broker, tmp_path):
     old, new = release, tide.BIN
     c = cluster(3, 3, ["snapshot_bytes=64k"], [f"export_folders={tmp_path}"], programs=old)
@@ -350,27 +340,17 @@ def upgrade_at_once(c):
     tide.wait_until("the level rises", lambda: c.leader().metric("tidegate_feature_level") == LEVEL)
 
 
-def test_old_tables_get_the_new_checks(release, cluster):
-    c = cluster(1, 1, programs=release)
-    c.sql("CREATE DATABASE d")
-    for table in "inbox", "done":
-        c.sql(f"CREATE TABLE d.{table} (k UUID, a INT, b INT) UNIQUE KEY(k)")
-    c.sql("INSERT INTO d.done VALUES (uuid(), 1, 2)")
-    c.create_table("prepared", "k INT")
-    prepared = c.load_ok("prepared", b"1\n", {"two_phase_commit": "true"})["TxnId"]
-    upgrade_at_once(c)
-
-    assert "precommitted" in c.sql("DROP TABLE d.prepared", fails=True).lower()
-    c.commit(prepared)
-    with connect(c.leader(), database="d") as db:
-        query(db, "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE")
-        assert query(db, "SELECT * FROM inbox") == []
-        query(db, "DELETE FROM done")
-        c.sql("INSERT INTO d.inbox VALUES (uuid(), 3, 4)")
-        with pytest.raises(pymysql.Error, match="1213"):
-            query(db, "COMMIT")
-    c.sql("UPDATE d.done SET a = b, b = a")
-    assert c.sql("SELECT a, b FROM d.done")["data"] == [[2, 1]]
+def test_both_releases_replay_the_log_alike(release, cluster, s3):
+    c = cluster(3, 3, programs=release)
+    c.sql("CREATE USER reader IDENTIFIED BY 'secret'")
+    populate(c, "d", s3)
+    populate_level_2(c, "d")
+    node = c.follower()
+    node.stop()
+    node.programs = tide.BIN
+    node.start()
+    c.make_leader(node)
+    c.wait_equal_states()
 
 
 def test_backup_and_recycle_bin(release, cluster, s3, tmp_path):
@@ -504,7 +484,7 @@ def test_statements_and_operations_between_versions(release, cluster):
         return listing["code"] == 0 and [one["id"] for one in listing["data"]["coordinators"]]
 
     # Coordinators can be replaced through either version, whichever leads.
-    c.programs = tide.BIN  # the tool of 0.2.0 chooses an id, which a new leader refuses
+    c.programs = tide.BIN
     for leader, node in (old, new), (new, old):
         c.make_leader(leader)
         c.tool("add-coordinator")

@@ -372,6 +372,26 @@ static int guard_snapshot_put(struct raft_io *io, unsigned trailing,
 
 /* ---- lifecycle ---- */
 
+/* S9: forgets the first entry of the log if a snapshot covers it, so that a new server is sent the
+ * snapshot. The log may begin at a feature level that the new server cannot replay. */
+static int guard_load(struct raft_io *io, raft_term *term, raft_id *vote,
+                      struct raft_snapshot **snapshot, raft_index *first_index,
+                      struct raft_entry **entries, size_t *count)
+{
+    const int rc =
+        guard_of(io)->backend.load(io, term, vote, snapshot, first_index, entries, count);
+    if (rc != 0 || *snapshot == NULL || *first_index != 1 || *count < 2)
+        return rc;
+    struct raft_entry *list = *entries;
+
+    if (list[0].batch != list[1].batch) /* neighbours can share one allocation */
+        raft_free(list[0].batch);
+    ++*first_index;
+    --*count;
+    memmove(list, list + 1, *count * sizeof *list);
+    return 0;
+}
+
 void raft_guard_attach(struct raft_guard *guard, struct raft *raft)
 {
     struct raft_io *io = raft->io;
@@ -384,6 +404,7 @@ void raft_guard_attach(struct raft_guard *guard, struct raft *raft)
     raft->legacy.step_cb = guard->on_step;
     /* R3: the multiplier is odd, so different ids turn equal seeds into different ones. */
     raft_seed(raft, raft->random + (unsigned)raft->id * 0x9e3779b9u);
+    io->load = guard_load;
     io->start = guard_start;
     io->send = guard_send;
     io->set_term = guard_set_term;

@@ -167,8 +167,7 @@ static void evict_times(struct daemon *daemon)
         return; /* a loss may not have been declared yet */
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
         count += table_evictable_times(table, kept, discards ? 0 : lost_us);
-    if (state->feature_level >= 3 &&
-        count > (kept < TIMES_KEPT ? 0 : bytes_max / STATE_BYTES_PER_TIME))
+    if (count > (kept < TIMES_KEPT ? 0 : bytes_max / STATE_BYTES_PER_TIME))
         daemon_propose(daemon, &command, on_applied, DAEMON_NO_ARG);
 }
 

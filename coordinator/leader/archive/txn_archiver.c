@@ -105,8 +105,7 @@ static void run(struct daemon *daemon)
     const struct command_evict evict = {
         state->txns.evicted + encode_batch(a, state, count, &rows),
         state->txns.evicted_labels.losses,
-        state->feature_level >= 3 ? LABEL_FILTER_LIMIT(daemon->context->options.state_memory_max)
-                                  : 0};
+        LABEL_FILTER_LIMIT(daemon->context->options.state_memory_max)};
     if (rows.err == 0)
         archive->ops->put(archive, buf_slice(&rows), daemon_call_end,
                           daemon_call_begin(daemon, on_put, DAEMON_ARG(evict)));

@@ -60,7 +60,6 @@ void peer_table_update(struct peer_table *peers, const struct msg_status_reply *
     peer->log_check = status->log_check;
     peer->alarms = status->alarms;
     peer->feature_level = status->feature_level;
-    peer->is_too_old = msg_status_is_too_old(status);
     peer->mysql_port = status->mysql_port;
     peer->is_stopping = status->is_stopping;
     peer->omits_us = status->voter_count > 0;

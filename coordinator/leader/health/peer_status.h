@@ -51,7 +51,6 @@ struct peer_status {
     uint32_t alarms;
     uint16_t mysql_port;
     uint32_t feature_level;
-    bool is_too_old;   /* see msg_status_is_too_old */
     uint8_t log_check; /* enum consensus_log */
     bool is_stopping;
     bool omits_us; /* it leads, and lists the voters that it reaches without this node */

@@ -223,8 +223,6 @@ static void finish_round(const struct job_view *view, struct job_planner *planne
     const uint64_t took_ms = view->now_ms - slot->started_ms;
     struct command_job_step step = {.exported = reply->exported};
 
-    if (view->state->feature_level < 3)
-        step.exported.used_percent = 0;
     if (reply->exported.number > job->lake.progress.number)
         propose(view, planner, COMMAND_EXPORT_ADVANCE, step);
     if (reply->outcome == TASK_FAILED)
@@ -360,7 +358,7 @@ static void start_task(const struct job_view *view, struct job_planner *planner,
     if (slot->is_caught_up) /* its first message may have waited this long */
         order.limits.batch_seconds -= idle_probe_ms(view, job) / 1000;
     order.txn = job->txn;
-    order.takes_fingerprints = job->kind == ROUTINE_LOAD && view->state->feature_level >= 3;
+    order.takes_fingerprints = job->kind == ROUTINE_LOAD;
     memcpy(order.name, job->name, sizeof order.name);
     memcpy(order.owner, job->owner, sizeof order.owner);
     memcpy(order.db, catalog_database_by_id(catalog, job->db)->name, sizeof order.db);

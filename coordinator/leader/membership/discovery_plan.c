@@ -53,10 +53,6 @@ static bool plan_join(const struct discovery_view *view, struct discovery_plan *
                     "coordinators; if their data is lost, see \"Majority of coordinators lost\" in "
                     "docs/operate/runbook.md",
                     peer->rpc);
-        } else if (msg_status_is_too_old(&peer->status)) {
-            tg_fail(&plan->reason, TG_BUSY, "the cluster of %.100s " FEATURE_LEVEL_TOO_OLD,
-                    peer->rpc);
-            break;
         } else {
             plan->action = DISCOVERY_ASK;
             plan->peer = i;

@@ -56,12 +56,11 @@ static void propose(struct move_daemon *d, const struct move_step *steps, uint32
                                     steps[j].tablet->table == steps[i].tablet->table;
         proposal.reasons[proposal.count] = steps[i].reason;
         proposal.steps[proposal.count++] = step;
-        if (i + 1 < count && daemon_state(&d->base)->feature_level >= 3)
-            continue;
-        const struct command command = replica_steps_command(proposal.steps, proposal.count);
-        daemon_propose(&d->base, &command, log_moves, DAEMON_ARG(proposal));
-        proposal.count = 0;
     }
+    if (count == 0)
+        return;
+    const struct command command = replica_steps_command(proposal.steps, proposal.count);
+    daemon_propose(&d->base, &command, log_moves, DAEMON_ARG(proposal));
 }
 
 static void run(struct daemon *daemon)

@@ -132,9 +132,8 @@ static double table_load(const struct plan *p, int index)
 static void count_joining(struct plan *p, const struct tablet *tablet, int index)
 {
     const int64_t bytes = replica_reports_peak(&p->health->reports, tablet);
-    const uint32_t cost = bytes < 0 || p->state->feature_level < 3
-                              ? MOVE_COST_MAX
-                              : (uint32_t)MIN(1 + bytes / MOVE_COST_BYTES, MOVE_COST_MAX);
+    const uint32_t cost =
+        bytes < 0 ? MOVE_COST_MAX : (uint32_t)MIN(1 + bytes / MOVE_COST_BYTES, MOVE_COST_MAX);
 
     p->joining += cost;
     p->into[index] += cost;
@@ -176,8 +175,7 @@ static void locate_participants(struct plan *p)
 
     for (uint32_t i = 0; i < p->state->participants.count; i++) {
         for (uint32_t j = 0; j < i; j++)
-            p->closeness[i][j] = p->closeness[j][i] =
-                participants_closeness(&list[i], &list[j], true);
+            p->closeness[i][j] = p->closeness[j][i] = participants_closeness(&list[i], &list[j]);
         while (strcmp(list[p->zone[i]].zone, list[i].zone) != 0)
             p->zone[i]++;
     }

@@ -333,13 +333,13 @@ static struct msg_clone begin_clone(struct repair_daemon *d, const struct repair
                                 .check_from = repair->verified ? 0 : replica->first_missing,
                                 .source = repair->source,
                                 .trusted = repair->trusted,
-                                .batched = state->feature_level >= 3,
+                                .batched = true,
                                 .urgent = step->urgent,
                                 .replace = replica->diverged && !repair->verified};
     const struct replica_report *report =
         replica_reports_find(&d->base.context->health->reports, message.tablet, message.source);
-    message.small = message.batched && report != NULL &&
-                    report->live_bytes + report->reclaimable_bytes < CLONE_SMALL_BYTES;
+    message.small =
+        report != NULL && report->live_bytes + report->reclaimable_bytes < CLONE_SMALL_BYTES;
     add_peers(d, step->tablet, &message);
     repair_set_expected(step->tablet, replica, &message);
     memcpy(message.address, source->rpc, sizeof message.address);
@@ -584,13 +584,13 @@ static void take_steps(struct repair_daemon *d, uint64_t now)
 {
     _Static_assert((int)CLONE_TABLETS_MAX <= REPLICA_STEPS_MAX, "a batch must fit a command");
     const struct state *state = daemon_state(&d->base);
-    const uint32_t most = state->feature_level >= 3 ? CLONE_TABLETS_MAX : 1;
     struct repair_step *steps = tg_must_malloc(REPAIR_STEPS_MAX * sizeof *steps);
     uint32_t count = repair_plan(state, d->base.context->health, &d->repairs, now, steps);
 
     qsort(steps, count, sizeof *steps, compare_steps);
     for (uint32_t first = 0, end = 0; first < count; first = end) {
-        while (end < MIN(count, first + most) && batch_of(&steps[end]) == batch_of(&steps[first]))
+        while (end < MIN(count, first + CLONE_TABLETS_MAX) &&
+               batch_of(&steps[end]) == batch_of(&steps[first]))
             end++;
         (is_request(&steps[first]) ? send_clones : propose_steps)(d, &steps[first], end - first);
     }

@@ -204,8 +204,6 @@ static void plan_replica(struct plan *p, const struct tablet *tablet, const stru
                          const struct repair *repair)
 {
     static const struct repair none = {0};
-    const uint32_t slots =
-        p->state->feature_level >= 3 ? REPAIR_CLONES_PER_NODE : REPAIR_CLONES_PER_OLD_NODE;
     const int into = index_of(p, replica->node);
 
     if (into < 0 || !p->alive[into])
@@ -228,7 +226,8 @@ static void plan_replica(struct plan *p, const struct tablet *tablet, const stru
             step.source = replica->node;
         if (step.source == 0)
             return;
-        if (p->into[into] >= (step.urgent || replica->catching_up ? 2 : 1) * slots) {
+        if (p->into[into] >=
+            (step.urgent || replica->catching_up ? 2 : 1) * REPAIR_CLONES_PER_NODE) {
             p->repairs->turns[into].has_waiting = true;
             return;
         }

@@ -15,12 +15,11 @@
 enum {
     /* Running clones per target. As many more may run for tablets that lack a quorum. */
     REPAIR_CLONES_PER_NODE = CLONE_TABLETS_MAX,
-    REPAIR_CLONES_PER_OLD_NODE = 4, /* below feature level 3 */
-    REPAIR_SHORT_ROUND_MS = 5000,   /* a round this short means the replica has nearly caught up */
-    REPAIR_ROUNDS_MAX = 8,          /* after this many rounds, loads write to it regardless */
-    REPAIR_ERRORS_MAX = 8,          /* consecutive errors before giving up on a target */
-    REPAIR_ROTATE_FAILURES = 3,     /* after so many, even unpromising sources are tried */
-    REPAIR_SLOW_PERIOD_MS = 1000,   /* of the rounds on a slow node */
+    REPAIR_SHORT_ROUND_MS = 5000, /* a round this short means the replica has nearly caught up */
+    REPAIR_ROUNDS_MAX = 8,        /* after this many rounds, loads write to it regardless */
+    REPAIR_ERRORS_MAX = 8,        /* consecutive errors before giving up on a target */
+    REPAIR_ROTATE_FAILURES = 3,   /* after so many, even unpromising sources are tried */
+    REPAIR_SLOW_PERIOD_MS = 1000, /* of the rounds on a slow node */
     REPAIR_QUIET_MS = 10000, /* a replica there heals once its tablet has had no load for so long */
     REPAIR_VISITS_MAX = 2048, /* lagging tablets that a plan searches for new work */
     REPAIR_STEPS_MAX = 2048   /* per plan */

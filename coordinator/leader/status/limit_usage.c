@@ -41,8 +41,7 @@ uint32_t limit_usage_of_cluster(const struct state *state, uint64_t bytes, uint6
            use(percent, LIMIT_tablets, HASH_COUNT(catalog->tables), state_tables_max(state)) |
            use(percent, LIMIT_databases, HASH_CNT(hh_id, catalog->databases_by_id), DATABASES_MAX) |
            use(percent, LIMIT_renames, retained_name_changes(state), NAME_CHANGES_KEPT) |
-           use(percent, LIMIT_jobs, state->jobs.count,
-               state->feature_level >= 3 ? JOBS_LIMIT : BROKER_JOBS_LIMIT);
+           use(percent, LIMIT_jobs, state->jobs.count, JOBS_LIMIT);
 }
 
 uint32_t limit_usage_of_table(const struct state *state, const struct table *table,

@@ -603,9 +603,9 @@ static void on_announced(struct daemon *daemon, const void *arg, int err, const 
 }
 
 /* After a failure, the repeated MSG_PUBLISH carries the binds. */
-static bool takes_announcements(const struct publish_daemon *d, const struct peer *peer)
+static bool takes_announcements(const struct peer *peer)
 {
-    return daemon_state(&d->base)->feature_level >= 3 && peer->failed_seq == 0;
+    return peer->failed_seq == 0;
 }
 
 /* An announcement replaces the participant's pending binds, so it repeats those that are in flight. */
@@ -644,7 +644,7 @@ static void send_requests(struct publish_daemon *d)
         struct peer *peer = peer_of(d, participant->node);
 
         if (peer != NULL && peer->announced_us < d->wanted_us && !peer->announcing &&
-            takes_announcements(d, peer))
+            takes_announcements(peer))
             announce(d, participant, peer);
         if (peer == NULL || peer->sent.bind_count > 0 || now < peer->not_before_ms)
             continue;
@@ -688,7 +688,7 @@ static bool add_received(struct publish_daemon *d, const struct txn *txn,
          slots != 0; slots &= slots - 1) {
         const struct peer *peer = peer_of(d, tablet->replicas[__builtin_ctz(slots)].node);
 
-        if (peer == NULL || !takes_announcements(d, peer))
+        if (peer == NULL || !takes_announcements(peer))
             continue;
         if (peer->received_us >= txn->commit_us)
             *has |= (uint8_t)(slots & -slots);

@@ -90,7 +90,7 @@ static void record_ttl_zone(const struct state *state, const struct table *table
         row_ttl_is_given(change) &&
         (table->schema.ttl.seconds > 0 || draft->ttl.seconds > 0 || row_ttl_gives_zone(change));
 
-    if (!state_replays_level_1(state) && (changes_ttl || row_ttl_sequence_defaults_to_now(draft)))
+    if (changes_ttl || row_ttl_sequence_defaults_to_now(draft))
         row_ttl_record_zone(change, table_zones_for_timestamps(&zones), &draft->ttl);
 }
 
@@ -118,7 +118,7 @@ int apply_alter_columns(struct state *state, const struct command_alter_schema *
     int applied = schema_change_apply(&command->change, state->timestamp_us, &draft, &result->msg);
     TG_CHECK_MEMORY(applied != TG_NOMEM);
     record_ttl_zone(state, table, &command->change.ttl, &draft);
-    if (applied > 0 && !state_replays_level_1(state))
+    if (applied > 0)
         keep_sequence_not_null(&table->schema, &draft);
     result->repeated = applied == 0;
     err = applied > 0 ? check_draft(state, table, &draft, &result->msg) : applied;
@@ -128,7 +128,7 @@ int apply_alter_columns(struct state *state, const struct command_alter_schema *
     }
     struct txn *txn = txn_commit_statement(state, table, "alter", false);
     txn->tables[0].truncate = false;
-    for (uint32_t i = 0; state->feature_level >= 3 && i < table->schema.column_count; i++) {
+    for (uint32_t i = 0; i < table->schema.column_count; i++) {
         const int at = schema_find_id(&draft, table->schema.columns[i].id);
         if (at < 0 || strcmp(draft.columns[at].name, table->schema.columns[i].name) != 0)
             table->column_removed = table->committed;

@@ -7,7 +7,6 @@
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/load_lease.h"
 #include "coordinator/machine/apply/users.h"
-#include "coordinator/machine/state/archive_table.h"
 #include <string.h>
 
 /* Sanity limits for batch headers. Timestamps must fit the upper 52 bits of a clock reading. */
@@ -21,13 +20,13 @@ int state_begin_batch(struct state *state, const struct batch_header *header)
         return TG_INVALID;
     age_map_advance(&state->ages, (struct age_sample){state->elapsed_ms, state->timestamp_us},
                     state->elapsed_ms + header->elapsed_delta_ms);
-    if (!state_replays_level_1(state))
+    if (state_is_formed(state)) {
         age_map_advance(&state->txn_ages,
                         (struct age_sample){state->elapsed_ms, state->next_txn - 1},
                         state->elapsed_ms + header->elapsed_delta_ms);
-    if (!state_replays_level_1(state))
         log_gaps_note(&state->gaps, (struct log_gap){state->timestamp_us, header->timestamp_us},
                       header->elapsed_delta_ms);
+    }
     state->timestamp_us = header->timestamp_us;
     state->batch_next_us = header->timestamp_us;
     state->elapsed_ms += header->elapsed_delta_ms;
@@ -122,7 +121,6 @@ void state_apply(struct state *state, const struct command *command, struct appl
     if (result->err == 0)
         load_leases_end_after(state, command, state->catalog.lagging_count > lagging);
     state_raise_low_water(state);
-    archive_table_adjust_replication(state);
 }
 
 static uint64_t txn_work(const struct state *state, txn_id id)

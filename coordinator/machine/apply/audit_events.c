@@ -92,8 +92,7 @@ static int compare_names(const void *a, const void *b)
 void audit_events_find_objects(const struct state *state, const struct command *command,
                                struct buf *objects)
 {
-    if (state->feature_level >= 3)
-        add_command(state, command, objects);
+    add_command(state, command, objects);
     if (objects->len == 0)
         buf_append(objects, command->note.object, AUDIT_OBJECT_BYTES);
     TG_CHECK_MEMORY(objects->err == 0);
@@ -134,7 +133,7 @@ void audit_events_add(struct state *state, const struct command *command, const 
     const char *first = (const char *)objects->data;
     unsigned count = 0;
 
-    if (state->feature_level >= 3 && command_job(command) != NULL)
+    if (command_job(command) != NULL)
         add_places(state, command, first);
     for (const char *name = first; name < first + objects->len; name += AUDIT_OBJECT_BYTES)
         if (name == first || strcmp(name, name - AUDIT_OBJECT_BYTES) != 0)

@@ -74,27 +74,18 @@ static int fail_decode(int err, struct tg_errmsg *msg)
     return err == TG_INVALID ? TG_CORRUPT : tg_fail(msg, err, "%s", tg_strerror(err));
 }
 
-/* Version 0.1.0 logged commands without decoding them, and exits at one that violates a limit. It
- * reports and stores nothing of that batch first, so no coordinator has acted on it, and all can
- * refuse the command now. From level 2 on every leader checks what it logs. A violation then means
- * that this copy or this build differs from the leader's, and continuing would diverge. */
+/* Every leader checks what it logs. A command that violates a limit therefore means that this copy
+ * or this build differs from the leader's, and continuing would diverge. */
 static int apply_next(struct state *state, struct cursor *cursor, struct command *command,
                       struct apply_result *result, struct tg_errmsg *msg)
 {
     struct tg_errmsg reason;
     int err = command_read(cursor, command, &reason);
 
-    if (err == 0) {
+    if (err == 0)
         state_apply(state, command, result);
-    } else if (err == TG_INVALID && state_replays_level_1(state)) {
-        log_warn("consensus", "refused invalid command in the log type=%s user=%s reason=%s",
-                 command_type_name(command->type), log_quote(command->user),
-                 log_quote(reason.text));
-        *result = (struct apply_result){.err = err, .msg = reason};
-        err = 0;
-    } else {
+    else
         err = fail_decode(tg_fail_with(msg, err, &reason), msg);
-    }
     command_close(command);
     return err;
 }
@@ -125,6 +116,8 @@ int batch_apply(struct state *state, struct slice bytes, struct apply_result *re
         if (err != 0)
             return tg_wrap(msg, err, "could not decode command %u of %u (type %u, %s)", i + 1,
                            header.count, command.type, command_type_name(command.type));
+        if (state_is_formed(state) && state_check_replay_level(state->feature_level, msg) != 0)
+            return TG_UNSUPPORTED;
     }
     if (batch_decode_end(&cursor) != 0)
         return tg_fail(msg, TG_CORRUPT, "unexpected data after the last command of a batch");

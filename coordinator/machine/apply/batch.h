@@ -25,9 +25,9 @@ int batch_decode_header(struct cursor *cursor, struct batch_header *header);
 int batch_decode_end(struct cursor *cursor);
 
 /* Applies a batch. Sets *count to its number of commands and stores the first results_max results.
- * A batch whose timestamp does not increase is skipped, with TG_STALE in every result. At feature
- * level 1, a well-formed command that violates a limit is refused with TG_INVALID. After an error
- * (TG_CORRUPT, TG_UNSUPPORTED, TG_NOMEM) the process must exit, or its state would diverge. */
+ * A batch whose timestamp does not increase is skipped, with TG_STALE in every result. A log that
+ * begins below FEATURE_LEVEL_MIN fails with TG_UNSUPPORTED. After an error (TG_CORRUPT,
+ * TG_UNSUPPORTED, TG_NOMEM) the process must exit, or its state would diverge. */
 int batch_apply(struct state *state, struct slice bytes, struct apply_result *results,
                 uint32_t results_max, uint32_t *count, struct tg_errmsg *msg);
 

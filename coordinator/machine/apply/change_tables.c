@@ -12,7 +12,6 @@
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/recycle_bin.h"
-#include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/views.h"
 
 /* Whether the step drops the table or view that has this name now. Accepts NULL. */
@@ -43,19 +42,6 @@ static const char *name_before(const struct table_changes *changes, uint32_t ste
         name = is_table ? step->other : step->table;
     }
     return catalog_has_name(database, name) ? name : NULL;
-}
-
-/* Below feature level 3, only the jobs of a replaced table prevent a change. */
-static int check_at_level_2(const struct state *state, const struct table *table,
-                            struct tg_errmsg *msg)
-{
-    char failure[NAME_BYTES + 32];
-
-    snprintf(failure, sizeof failure, "could not replace table %s", table->name);
-    for (struct dependent d = {0}; dependents_next(state, table, &d);)
-        if (d.job != NULL)
-            return dependent_refuse(state, &d, failure, false, msg);
-    return 0;
 }
 
 /* What the steps so far do to each table and view. */
@@ -119,7 +105,7 @@ static int check_step(const struct state *state, const struct table_changes *cha
         return tg_fail(msg, TG_INVALID, "table %s cannot replace itself", step->table);
     set_new_name(net, database, other->name, step->table);
     net->is_replace = true;
-    return state->feature_level < 3 ? check_at_level_2(state, table, msg) : 0;
+    return 0;
 }
 
 static void apply_step(struct state *state, const struct table_change *step, uint64_t time_us,

@@ -4,11 +4,9 @@
 
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/jobs.h"
-#include "coordinator/machine/apply/rebucket.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/archive_expiry.h"
-#include "coordinator/machine/state/archive_table.h"
 #include "coordinator/machine/state/replica.h"
 #include "coordinator/machine/state/replication.h"
 #include "coordinator/machine/state/table_schemas.h"
@@ -23,12 +21,9 @@ int apply_cluster_init(struct state *state, const struct command_cluster_init *c
         return 0;
     }
     memcpy(state->cluster_uuid, command->uuid, sizeof state->cluster_uuid);
-    if (command->feature_level >= 2) {
-        strcpy(state->time_zone, TIME_ZONE_INITIAL);
-        state->limits.archive_default_ms = ARCHIVE_KEEP_MS_DEFAULT;
-    }
-    if (command->feature_level > state->feature_level)
-        state->feature_level = command->feature_level;
+    strcpy(state->time_zone, TIME_ZONE_INITIAL);
+    state->limits.archive_default_ms = ARCHIVE_KEEP_MS_DEFAULT;
+    state->feature_level = command_initial_level(command);
     return 0;
 }
 
@@ -57,17 +52,6 @@ int apply_set_limits(struct state *state, const struct command_limits *command,
     return 0;
 }
 
-/* A load that was planned before level 3 does not report whether it deletes keys. */
-static void assume_open_loads_delete(struct state *state)
-{
-    for (struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
-        for (uint32_t i = 0; i < txn->load_count; i++) {
-            const struct table *table = catalog_table_by_id(&state->catalog, txn->loads[i].table);
-
-            txn->loads[i].deletes = table != NULL && table->schema.merge_on_write;
-        }
-}
-
 int apply_raise_feature_level(struct state *state, const struct command_feature_level *command,
                               struct apply_result *result)
 {
@@ -81,18 +65,7 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
             return tg_fail(&result->msg, TG_STALE,
                            "participant %u does not support feature level %u",
                            state->participants.list[i].node, command->level);
-    if (state_replays_level_1(state)) {
-        /* Level 1 noted no gaps. With this one, a copy that is raised again lacks the original's
-         * points. */
-        log_gaps_add(&state->gaps, (struct log_gap){state->timestamp_us - 1, state->timestamp_us});
-        rebucket_set_origins(state);
-    }
-    const uint32_t old_level = state->feature_level;
     state->feature_level = command->level;
-    if (old_level < 3) /* earlier losses have no time yet */
-        archive_table_date_loss(state);
-    if (old_level < 3 && command->level >= 3)
-        assume_open_loads_delete(state);
     replication_follow_cluster_all(state);
     return 0;
 }
@@ -112,7 +85,7 @@ int apply_user_change(struct state *state, const struct command_user_change *com
     const bool existed = users_find(&state->users, command->change.name) != NULL;
     /* Grants stay possible, because someone may need one in order to drop a table. */
     const bool grows = command->change.action == USER_CREATE && !existed;
-    int err = grows ? txn_check_state_growth(state, &result->msg) : 0;
+    int err = grows ? txn_check_state_size(state, &result->msg) : 0;
     if (err == 0)
         err =
             user_change_apply(&state->users, &command->change, state->batch_next_us, &result->msg);
@@ -120,9 +93,9 @@ int apply_user_change(struct state *state, const struct command_user_change *com
         return err;
     result->repeated = existed ? command->change.action == USER_CREATE : !grows; /* IF EXISTS */
     result->time_us = state_take_time(state);
-    if (command->change.action == USER_DROP && !state_replays_level_1(state))
+    if (command->change.action == USER_DROP)
         jobs_suspend_owner(state, command->change.name);
-    if (grows && !state_replays_level_1(state))
+    if (grows)
         holds_disown(state, command->change.name);
     return 0;
 }
@@ -138,9 +111,8 @@ int apply_recover(struct state *state, const struct command_recover *command,
                             &state->read_epoch,     &state->participants.next_epoch};
 
     (void)result;
-    if (state->feature_level >= 3)
-        id_skips_add(&state->txn_skips,
-                     (struct id_skip){state->next_txn, state->next_txn + command->skipped_ids});
+    id_skips_add(&state->txn_skips,
+                 (struct id_skip){state->next_txn, state->next_txn + command->skipped_ids});
     for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++)
         *counters[i] += command->skipped_ids;
     for (struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {

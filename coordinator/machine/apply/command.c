@@ -215,6 +215,11 @@ const char *command_type_name(enum command_type type)
     return is_known(type) ? infos[type].name : "unknown";
 }
 
+uint32_t command_initial_level(const struct command_cluster_init *init)
+{
+    return init->feature_level != 0 ? init->feature_level : 1;
+}
+
 uint32_t command_level(const struct command *command)
 {
     const struct command_info *info = info_of(command);

@@ -27,7 +27,7 @@
 #include "coordinator/machine/state/request_key.h"
 
 enum { BATCH_COMMANDS_MAX = 4096, BATCH_BYTES_MAX = 256 * 1024, COMMAND_REASON_BYTES = 256 };
-/* From feature level 3, a command that imports a table or a job may be this large, because
+/* A command that imports a table or a job may be this large, because
  * a backup has what many commands have built up. Such a command is alone in its batch. */
 enum { COMMAND_LARGE_BYTES_MAX = 6 * 1024 * 1024 };
 
@@ -715,7 +715,7 @@ struct command {
         COMMANDS(COMMAND_UNION_MEMBER, COMMAND_IGNORE)
     };
     char user[NAME_BYTES]; /* on whose behalf; "" if the cluster acts by itself */
-    /* From feature level 2. If it is set and the command has an effect, that is an event of the
+    /* If it is set and the command has an effect, that is an event of the
      * audit trail. */
     struct audit_note note;
 };
@@ -740,7 +740,7 @@ void command_print(const struct command *command, struct buf *out);
 const struct job *command_job(const struct command *command);
 /* The command that the step stands for. Its type is 0 if the step is invalid. */
 struct command replica_step_command(const struct replica_step *step);
-/* One command for the steps, which it borrows. More than one need feature level 3. */
+/* One command for the steps, which it borrows. */
 struct command replica_steps_command(struct replica_step *steps, uint32_t count);
 /* Frees what the command owns. Accepts a zeroed command. */
 void command_close(struct command *command);
@@ -749,6 +749,8 @@ void command_close(struct command *command);
 const char *command_type_name(enum command_type type);
 /* The feature level needed to decode the command: that of its row, or of a SINCE field it uses. */
 uint32_t command_level(const struct command *command);
+/* The feature level at which CLUSTER_INIT starts a cluster. */
+uint32_t command_initial_level(const struct command_cluster_init *init);
 /* An upper bound on the timestamps that applying the command consumes; the leader reserves that
  * many. */
 uint32_t command_timestamps(const struct command *command);

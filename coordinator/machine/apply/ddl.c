@@ -35,7 +35,7 @@ int apply_create_db(struct state *state, const struct command_name *command,
                        "too many databases (limit %d); drop some and purge the recycle bin, which "
                        "cannot be undone",
                        DATABASES_MAX);
-    if (txn_check_state_growth(state, &result->msg) != 0)
+    if (txn_check_state_size(state, &result->msg) != 0)
         return TG_LIMIT;
     const struct name_change change = name_change_of(0, state->next_db, "", command->db);
     if (names_check(state, &change, 1, false, &result->msg) != 0)
@@ -340,7 +340,7 @@ static int change_dynamic(const struct state *state, struct table *table,
     for (uint32_t i = 0; i < change->count; i++)
         dynamic_properties_set(&merged, dynamic_property_name(&change->list[i]),
                                change->list[i].value, NULL);
-    if (!state_replays_level_1(state) && table->dynamic.count == 0) {
+    if (table->dynamic.count == 0) {
         const struct table_zones zones = state_table_zones(state, table);
 
         dynamic_properties_record_zone(&merged, table_zones_for_timestamps(&zones));

@@ -203,7 +203,7 @@ int export_check_room(const struct state *state, const struct table *table, stru
 {
     if (state->jobs.count >= JOBS_LIMIT)
         return tg_fail(msg, TG_LIMIT, "the cluster already has %d jobs; stop some", JOBS_LIMIT);
-    return txn_check_state_growth(state, msg) != 0 ? TG_LIMIT : check_holds(table, msg);
+    return txn_check_state_size(state, msg) != 0 ? TG_LIMIT : check_holds(table, msg);
 }
 
 int export_check_new(const struct state *state, const struct job *job, struct tg_errmsg *msg)

@@ -67,7 +67,7 @@ static void set_state(struct state *state, struct job *job, enum job_state to, c
     if (!job_has_ended(job))
         job->generation++;
     else if (!job->lake.is_table_job)
-        jobs_retire(&state->jobs, job, state->feature_level);
+        jobs_retire(&state->jobs, job);
 }
 
 /* For a command that affects any number of jobs. It has no timestamps for aborting their transactions,
@@ -133,17 +133,17 @@ static void begin_attempt(struct state *state, struct database *db, struct job *
 static int check_room(const struct state *state, const char *owner, bool is_import, bool of_brokers,
                       struct tg_errmsg *msg)
 {
-    const uint32_t limit = of_brokers || state->feature_level < 3 ? BROKER_JOBS_LIMIT : JOBS_LIMIT;
+    const uint32_t limit = of_brokers ? BROKER_JOBS_LIMIT : JOBS_LIMIT;
     const struct jobs *jobs = &state->jobs;
     uint32_t count = 0, held = 0;
 
     for (uint32_t i = 0; jobs->count >= limit && i < jobs->count; i++)
         if (!of_brokers || jobs->list[i].kind == BROKER_LOAD) {
             count++;
-            held += state_replays_level_1(state) || strcmp(jobs->list[i].owner, owner) == 0;
+            held += strcmp(jobs->list[i].owner, owner) == 0;
         }
-    if (is_import && state->feature_level >= 3 ? count < limit + fair_share_reserve(limit)
-                                               : fair_share_available(limit, count, held) > 0)
+    if (is_import ? count < limit + fair_share_reserve(limit)
+                  : fair_share_available(limit, count, held) > 0)
         return 0;
     return tg_fail(msg, TG_LIMIT,
                    "the cluster already has %u %s; stop some or wait for them to finish", count,
@@ -157,8 +157,7 @@ static int check_new_job(const struct state *state, const struct job *job,
         return tg_fail(msg, TG_NOT_FOUND, "the database was dropped or is read-only");
     if (job->lake.is_table_job)
         return tg_fail(msg, TG_INVALID, "only the export of a database can add a table job");
-    if (job->kind == BROKER_LOAD && state->feature_level >= 3 &&
-        check_room(state, job->owner, is_import, true, msg) != 0)
+    if (job->kind == BROKER_LOAD && check_room(state, job->owner, is_import, true, msg) != 0)
         return TG_LIMIT;
     return check_room(state, job->owner, is_import, false, msg);
 }
@@ -168,7 +167,7 @@ static int check_name(const struct state *state, const struct job *job, const st
 {
     if (jobs_named(&state->jobs, job->kind, db->id, job->name) != NULL)
         return tg_fail(msg, TG_EXISTS, "Name %s already used in db %s", job->name, db->name);
-    if (txn_check_state_growth(state, msg) != 0)
+    if (txn_check_state_size(state, msg) != 0)
         return TG_LIMIT;
     return job->kind == EXPORT_JOB ? export_check_new(state, job, msg) : 0;
 }
@@ -388,7 +387,7 @@ void jobs_follow_schema(struct state *state, const struct table *table)
 {
     const struct schema *old = &table->history.list[table->history.count - 1].schema;
 
-    for (uint32_t i = 0; !state_replays_level_1(state) && i < state->jobs.count; i++) {
+    for (uint32_t i = 0; i < state->jobs.count; i++) {
         struct job *job = &state->jobs.list[i];
         const bool is_routine = job->kind == ROUTINE_LOAD;
         char reason[TG_ERRMSG_MAX];
@@ -461,7 +460,7 @@ int apply_load_job_fail(struct state *state, const struct command_job_step *comm
     const struct table *exported =
         job->kind == EXPORT_JOB ? catalog_live_table(&state->catalog, job->targets[0].table) : NULL;
     set_state(state, job, job->kind == BROKER_LOAD ? JOB_CANCELLED : JOB_PAUSED, command->reason);
-    if (exported != NULL && state->feature_level >= 3)
+    if (exported != NULL)
         job->failed_at = job->lake.is_table_job ? command->exported.version : exported->committed;
     return 0;
 }
@@ -609,7 +608,7 @@ int apply_load_job_position(struct state *state, const struct command_job_step *
         return fail_stale(&result->msg);
     /* The topic does not exist, so all of its messages will be later than the job. With a cursor, the other
      * partitions count as new. `start` stays as it is, for a corrected kafka_topic. */
-    if (command->batch.range_count == 0 && state->feature_level >= 3) {
+    if (command->batch.range_count == 0) {
         if (job->cursor_count == 0 && job->start.offset == JOB_OFFSET_END)
             job_set_cursor(job, (struct job_cursor){.offset = JOB_OFFSET_BEGINNING});
         for (uint32_t i = 0; i < job->cursor_count; i++)
@@ -618,14 +617,13 @@ int apply_load_job_position(struct state *state, const struct command_job_step *
     }
     for (uint32_t i = 0; i < command->batch.range_count; i++) {
         const struct job_range *range = &command->batch.ranges[i];
-        struct job_cursor cursor = {.partition = range->partition, .offset = range->from};
-        bool is_new = job_lacks_offset(job, range->partition);
+        const struct job_cursor cursor = {.partition = range->partition,
+                                          .offset = range->from,
+                                          .last = range->last,
+                                          .spare = range->spare};
+        const bool is_new =
+            job_lacks_offset(job, range->partition) || job_gains_fingerprint(job, range);
 
-        if (state->feature_level >= 3) {
-            cursor.last = range->last;
-            cursor.spare = range->spare;
-            is_new = is_new || job_gains_fingerprint(job, range);
-        }
         if (range->from >= 0 && is_new)
             job_set_cursor(job, cursor);
     }
@@ -661,15 +659,15 @@ void job_add_batch(struct state *state, const struct job_batch *batch, version_t
         struct job_cursor *cursor = job_find_cursor(job, batch->ranges[i].partition);
         /* A cursor that does not move keeps its fingerprints, which a probe may have found since the
          * task began. */
-        if (state->feature_level >= 3 && cursor->offset == batch->ranges[i].to)
+        if (cursor->offset == batch->ranges[i].to)
             continue;
         cursor->offset = batch->ranges[i].to;
         cursor->last = batch->ranges[i].last;
         cursor->spare = batch->ranges[i].spare;
     }
-    if (version != 0 && state->feature_level >= 3)
+    if (version != 0)
         job->last_version = version;
-    if ((batch->counts.changed > 0 || batch->counts.unknown > 0) && state->feature_level >= 3)
+    if (batch->counts.changed > 0 || batch->counts.unknown > 0)
         job->lossy_us = state->timestamp_us;
     job->batches++;
     job_counts_add(&job->counts, &batch->counts);

@@ -129,8 +129,6 @@ static int check_dependent(const struct state *state, const struct change_index 
 int names_check(const struct state *state, const struct name_change *changes, uint32_t count,
                 bool is_replace, struct tg_errmsg *msg)
 {
-    if (state->feature_level < 3)
-        return 0;
     const struct change_index index = index_changes(changes, count);
     int err = 0;
 
@@ -201,8 +199,6 @@ static void note_reuses(struct state *state, const struct change_index *index)
 void names_record(struct state *state, const struct name_change *changes, uint32_t count,
                   uint64_t time_us)
 {
-    if (state->feature_level < 3)
-        return;
     const struct change_index index = index_changes(changes, count);
 
     if (time_us == 0)

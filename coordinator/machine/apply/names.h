@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Protects loads and jobs when the names that they use change (rule 15: reference by id, check
  * names). A command that gives or takes away a name lists its changes, calls names_check, changes
- * the catalog, and calls names_record. Neither function does anything below feature level 3. */
+ * the catalog, and calls names_record. */
 #ifndef TG_COORDINATOR_MACHINE_APPLY_NAMES_H
 #define TG_COORDINATOR_MACHINE_APPLY_NAMES_H
 

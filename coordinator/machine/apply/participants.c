@@ -55,9 +55,8 @@ static int check_new(const struct state *state, const struct msg_register *messa
     if (message->requested_id > NODE_ID_MAX)
         return tg_fail(msg, TG_REFUSED, "participant id %u is larger than %d",
                        message->requested_id, NODE_ID_MAX);
-    const uint32_t limit = state->feature_level >= 3 ? NODES_MAX : 64;
-    if (state->participants.count >= limit)
-        return tg_fail(msg, TG_LIMIT, "too many participants (limit %u)", limit);
+    if (state->participants.count >= NODES_MAX)
+        return tg_fail(msg, TG_LIMIT, "too many participants (limit %d)", NODES_MAX);
     return 0;
 }
 

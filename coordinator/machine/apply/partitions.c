@@ -54,10 +54,9 @@ void placement_add(const struct state *state, const node_id *nodes, uint32_t cou
     }
     for (uint32_t i = 0; i < placement->count; i++)
         for (uint32_t j = 0; j < i; j++)
-            placement->closeness[i][j] = placement->closeness[j][i] =
-                participants_closeness(participants_find(&state->participants, placement->nodes[i]),
-                                       participants_find(&state->participants, placement->nodes[j]),
-                                       !state_replays_level_1(state));
+            placement->closeness[i][j] = placement->closeness[j][i] = participants_closeness(
+                participants_find(&state->participants, placement->nodes[i]),
+                participants_find(&state->participants, placement->nodes[j]));
 }
 
 int placement_check(const struct placement *placement, uint32_t replication, struct tg_errmsg *msg)

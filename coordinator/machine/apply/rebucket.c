@@ -46,8 +46,7 @@ static void swap(struct state *state, struct table *table, struct txn *txn)
     staged->dropped = 0;
     staged->changed = source->changed; /* its rows are the same */
     staged->undone_drop = source->undone_drop;
-    if (!state_replays_level_1(state))
-        staged->origin = partition_origin(source);
+    staged->origin = partition_origin(source);
     action->copy = (struct rebucket){0};
     if (instant == NULL)
         return;
@@ -119,19 +118,6 @@ void rebucket_load_failed(struct state *state, struct txn_load *load, const char
     auto_increment_return(table, load->rowset, 0);
 }
 
-void rebucket_set_origins(struct state *state)
-{
-    for (struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
-        for (uint32_t i = 0; i < table->partitions.count; i++) {
-            struct partition *list = table->partitions.list, *copy = &list[i];
-
-            /* The version of a swap drops only its source, which has a lower id. */
-            for (uint32_t j = 0; copy->rebucketed && copy->origin == 0 && j < i; j++)
-                if (partition_is_dropped_by(&list[j], copy->created))
-                    copy->origin = partition_origin(&list[j]);
-        }
-}
-
 /* One that may store reverted loads is copied even if it has the right buckets, which leaves those out. */
 static const struct partition *next_source(const struct table *table,
                                            const struct table_action *action)
@@ -170,7 +156,7 @@ static int stage(struct state *state, struct table *table, struct table_action *
     staged->created = staged->dropped = PARTITION_STAGED;
     staged->rebucketed = true;
     copy.staged = staged->id;
-    copy.phase = state->feature_level >= 3 ? COPY_RUNNING : COPY_ONCE;
+    copy.phase = COPY_RUNNING;
     copy.restarts = action->copy.restarts;
     action->copy = copy;
     action->version = table->committed; /* the copy must read this one or a later one */

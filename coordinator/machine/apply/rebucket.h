@@ -16,8 +16,5 @@ int rebucket_check_load(const struct state *state, const struct table *table,
 void rebucket_load_done(struct state *state, struct table *table, struct txn *txn);
 /* A failed catch-up counts as a load without rows, so that the copy is kept. */
 void rebucket_load_failed(struct state *state, struct txn_load *load, const char *reason);
-/* Sets the `origin` of partitions that were rebucketed at feature level 1, which did not record it,
- * if their source partitions are still retained. */
-void rebucket_set_origins(struct state *state);
 
 #endif

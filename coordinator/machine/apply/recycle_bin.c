@@ -31,8 +31,8 @@ static void purge_table(struct state *state, struct table *table)
     state->read_epoch++;
     catalog_table_ref(table); /* keeps the table alive while transactions release it */
     /* This visits every publishing transaction, and a database can have many tables, so it is skipped
-     * if none refers to the table. It also finishes other transactions, which level 1 must still do. */
-    if (table->txn_refs > 1 || state_replays_level_1(state))
+     * if none refers to the table. */
+    if (table->txn_refs > 1)
         txn_skip_purged_table(state, table);
     catalog_table_unref(&state->catalog, table);
 }
@@ -211,12 +211,11 @@ static int authorize_name(const struct state *state, const struct recycle_entry 
             0)
             return TG_REFUSED;
         const uint32_t held = users_privileges(&state->users, user, db, entry->name);
-        if (is_table && state->feature_level >= 3 &&
-            users_check_new_name(&state->users, user, held, db, table, msg) != 0)
+        if (is_table && users_check_new_name(&state->users, user, held, db, table, msg) != 0)
             return TG_REFUSED;
         need |= PRIV_ALTER;
     }
-    if (!is_table && state->feature_level >= 3)
+    if (!is_table)
         need |= gained_on_tables(state, entry, db) & (PRIV_SELECT | PRIV_LOAD);
     const uint32_t missing = need & ~recycle_entry_privileges(state, entry, user);
     if (missing != 0)

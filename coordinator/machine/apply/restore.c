@@ -175,8 +175,6 @@ static int check_dependents(const struct state *state, const struct table *table
     const struct job *keeper = NULL;
     int err = check_precommitted(state, table, parent, msg);
 
-    if (state->feature_level < 3)
-        return err;
     for (struct dependent d = {0}; err == 0 && dependents_next(state, table, &d);)
         if (d.kind == DEPENDENT_LOAD_JOB)
             err = check_load_job(table, d.job, parent, msg);
@@ -241,15 +239,14 @@ static int check_restore(const struct state *state, const struct table *table,
     if (err == 0)
         err = check_recycled(table, parent, msg);
     if (err == 0 && table_schema_at(table, parent) != &table->schema)
-        err = txn_check_state_growth(state, msg); /* the current schema joins the history */
+        err = txn_check_state_size(state, msg); /* the current schema joins the history */
     if (err == 0)
         err = table_check_schema_restore(table, parent, msg);
     return err != 0 || command->force ? err : check_dependents(state, table, parent, msg);
 }
 
 /* Returns a dropped partition to the table's last committed version. */
-static void revive_partition(const struct state *state, struct table *table,
-                             struct partition *partition)
+static void revive_partition(struct table *table, struct partition *partition)
 {
     const struct partition_gap gap = {partition->dropped, table->committed};
     const struct recycled_partition *entry = table_recycled_partition(table, partition->id);
@@ -261,7 +258,7 @@ static void revive_partition(const struct state *state, struct table *table,
         table->past_recycled[table->past_recycled_count++] = (struct past_recycled){*entry, gap};
     }
     /* A rebucketing stands for a possible drop of its copy, unless an earlier drop is known. */
-    if (state->feature_level >= 3 && restore_find(&table->retention, gap.dropped) == NULL &&
+    if (restore_find(&table->retention, gap.dropped) == NULL &&
         (partition->undone_drop == 0 || partition->changed == gap.dropped))
         partition->undone_drop = gap.dropped;
     partition->dropped = 0;
@@ -269,15 +266,14 @@ static void revive_partition(const struct state *state, struct table *table,
     table_unrecycle_partition(table, partition->id);
 }
 
-static void restore_partition(const struct state *state, struct table *table,
-                              struct partition *partition, version_t parent)
+static void restore_partition(struct table *table, struct partition *partition, version_t parent)
 {
     bool existed = partition_exists_at(partition, parent);
 
     if (existed == partition_exists_at(partition, table->committed))
         return;
     if (existed)
-        revive_partition(state, table, partition);
+        revive_partition(table, partition);
     else
         partition->dropped = partition->changed = table->committed;
 }
@@ -324,8 +320,7 @@ static void commit_restore(struct state *state, struct table *table, version_t p
     struct table_retention *retention = &table->retention;
 
     TG_CHECK(retention_keeps(&retention->issued, parent));
-    if (state->feature_level >= 3)
-        note_recycled_schemas(table);
+    note_recycled_schemas(table);
     const struct txn *txn = txn_commit_restore(state, table, parent, recycled);
     retention->restores = tg_must_reallocarray(retention->restores, retention->restore_count + 1,
                                                sizeof *retention->restores);
@@ -351,7 +346,7 @@ int restore_dropped_partition(struct state *state, struct table *table, struct p
                        " restored other columns of table %s, which may not hold its rows; restore "
                        "version %" PRIu64 " instead, which also undoes every later load",
                        partition->name, table->history.narrowed, table->name, last);
-    if (state->feature_level >= 3 && has_left_window(state, table, *partition))
+    if (has_left_window(state, table, *partition))
         return tg_fail(&result->msg, TG_REFUSED,
                        "could not recover partition '%s': dynamic partitioning of table %s would "
                        "drop it again; lower dynamic_partition.start first",
@@ -360,7 +355,7 @@ int restore_dropped_partition(struct state *state, struct table *table, struct p
     if (err != 0)
         return err;
     commit_restore(state, table, table->committed, NULL, result);
-    revive_partition(state, table, partition);
+    revive_partition(table, partition);
     recycle_forget_past(table, state->elapsed_ms, 0);
     auto_increment_restored(table, last);
     return 0;
@@ -383,7 +378,7 @@ static void restore_partitions(struct state *state, struct table *table, version
     commit_restore(state, table, parent, recycled, result);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];
-        restore_partition(state, table, partition, parent);
+        restore_partition(table, partition, parent);
         if (table->partitions.kind == PARTITION_NONE && partition->dropped == 0)
             table->default_buckets = partition->bucket_count;
     }
@@ -421,11 +416,11 @@ int apply_restore(struct state *state, const struct command_restore *command,
     if (err != 0)
         return err;
 
-    if (state->feature_level >= 3 && restore_find(&table->retention, parent + 1) != NULL)
+    if (restore_find(&table->retention, parent + 1) != NULL)
         jobs_follow_undo(state, table, parent);
     restore_partitions(state, table, parent, result);
     const uint32_t schema_id = table->schema.id;
-    table_restore_schema(table, parent, state->feature_level >= 3);
+    table_restore_schema(table, parent);
     if (table->schema.id != schema_id)
         jobs_follow_schema(state, table);
     auto_increment_restored(table, parent);

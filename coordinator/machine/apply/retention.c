@@ -74,7 +74,7 @@ int apply_savepoint_create(struct state *state, const struct command_keep *comma
             &result->msg, TG_REFUSED,
             "table %s has too many savepoints (limit %d); drop one, which lets its version expire",
             table->name, SAVEPOINTS_MAX);
-    if (txn_check_state_growth(state, &result->msg) != 0)
+    if (txn_check_state_size(state, &result->msg) != 0)
         return TG_LIMIT;
     version_t version = command->has_version ? command->version : table->visible;
     int err = horizon_check(table, version, false, &result->msg);
@@ -138,7 +138,7 @@ int apply_hold_set(struct state *state, const struct command_keep *command,
                        "needs its versions",
                        table->name, HOLDS_MAX);
     else if (retention->hold_count >= HOLDS_WHEN_FULL &&
-             txn_check_state_growth(state, &result->msg) != 0)
+             txn_check_state_size(state, &result->msg) != 0)
         return TG_LIMIT;
     /* The scans of all users share a hold, so any reader may extend that. */
     const bool is_shared = hold_is_for_scans(command->name);

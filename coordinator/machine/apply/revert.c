@@ -24,15 +24,14 @@ static void toggle_load(struct table *table, version_t load, const struct revert
     }
 }
 
-void revert_commit(const struct state *state, struct table *table,
-                   const struct revert_options *plan)
+void revert_commit(struct table *table, const struct revert_options *plan)
 {
     struct table_retention *retention = &table->retention;
     const struct revert revert = {.version = table->committed,
                                   .target = plan->version,
                                   .load = revert_load(table, plan->version),
                                   .read = plan->read,
-                                  .replays_updates = state->feature_level >= 3};
+                                  .replays_updates = true};
 
     TG_CHECK(retention->revert_count < REVERTS_MAX && retention->issued.horizon <= revert.read);
     retention->reverts =

@@ -7,8 +7,7 @@
 
 /* Records the version that the table has just committed. The plan must have passed
  * revert_check_plan. */
-void revert_commit(const struct state *state, struct table *table,
-                   const struct revert_options *plan);
+void revert_commit(struct table *table, const struct revert_options *plan);
 /* Discards the revert history that only versions outside the issued retention record need. */
 void revert_forget(struct table *table);
 

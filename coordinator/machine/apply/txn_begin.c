@@ -203,11 +203,6 @@ static const struct imported_label *imported_at(const struct command_labels *com
     return i < command->count ? &command->list[i] : &command->dropped[i - command->count];
 }
 
-static uint32_t tables_max(const struct state *state)
-{
-    return state->feature_level >= 3 ? LOADS_PER_TXN_MAX : TABLES_PER_TXN_MAX;
-}
-
 static int check_label_tables(const struct state *state, db_id db,
                               const struct command_labels *command, struct tg_errmsg *msg)
 {
@@ -216,9 +211,9 @@ static int check_label_tables(const struct state *state, db_id db,
         const struct table *table = catalog_table_by_id(&state->catalog, entry->table);
 
         if (entry->label >= command->count || (i > 0 && entry[-1].label > entry->label) ||
-            (i >= tables_max(state) &&
-             command->tables[i - tables_max(state)].label == entry->label))
-            return tg_fail(msg, TG_INVALID, "a label has at most %u tables", tables_max(state));
+            (i >= LOADS_PER_TXN_MAX &&
+             command->tables[i - LOADS_PER_TXN_MAX].label == entry->label))
+            return tg_fail(msg, TG_INVALID, "a label has at most %u tables", LOADS_PER_TXN_MAX);
         if (!table_is_live(table) || table->db != db)
             return tg_fail(msg, TG_NOT_FOUND, "database %s has no table with the id %" PRIu64,
                            command->db, entry->table);
@@ -284,9 +279,9 @@ static int check_join(const struct state *state, const struct txn *txn, const st
     bool known = false;
     for (uint32_t i = 0; i < txn->table_count; i++)
         known = known || txn->tables[i].table == table->id;
-    if (!known && txn->table_count >= tables_max(state))
+    if (!known && txn->table_count >= LOADS_PER_TXN_MAX)
         return tg_fail(msg, TG_LIMIT, "transaction [%" PRIu64 "] writes too many tables (limit %u)",
-                       txn->id, tables_max(state));
+                       txn->id, LOADS_PER_TXN_MAX);
     return check_table(state, table, msg);
 }
 
@@ -294,7 +289,7 @@ static int check_join(const struct state *state, const struct txn *txn, const st
 static int check_overwrites(const struct state *state, const struct txn *txn, table_id table,
                             const struct commit_options *commit_options, struct tg_errmsg *msg)
 {
-    if (state_replays_level_1(state) || commit_options->partitions == NULL)
+    if (commit_options->partitions == NULL)
         return 0;
     const char *names = txn_new_overwrites(txn, txn->load_count, table, commit_options);
     size_t bytes = names != NULL ? strlen(names) : 0;

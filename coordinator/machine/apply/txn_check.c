@@ -53,8 +53,7 @@ int txn_fail_label_used(const struct state *state, const struct txn *owner,
 {
     /* Clients take "already been used" to mean that their rows are loaded. The table is not named,
      * because the user may have no privilege on it. */
-    if (!state_replays_level_1(state) &&
-        (owner->state == TXN_COMMITTED || owner->state == TXN_VISIBLE) &&
+    if ((owner->state == TXN_COMMITTED || owner->state == TXN_VISIBLE) &&
         has_dropped_table(state, owner))
         return tg_fail(&result->msg, TG_EXISTS,
                        "label '%s' belongs to transaction %" PRIu64
@@ -139,11 +138,6 @@ int txn_check_state_size(const struct state *state, struct tg_errmsg *msg)
                        "drop tables and purge the recycle bin, or shorten the retention of tables, "
                        "which deletes data permanently");
     return 0;
-}
-
-int txn_check_state_growth(const struct state *state, struct tg_errmsg *msg)
-{
-    return state_replays_level_1(state) ? 0 : txn_check_state_size(state, msg);
 }
 
 int txn_check_epoch(const struct state *state, const struct request_key *key, struct tg_errmsg *msg)

@@ -27,9 +27,6 @@ int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t 
 
 /* TG_LIMIT if the state has reached state_memory_max. */
 int txn_check_state_size(const struct state *state, struct tg_errmsg *msg);
-/* Like txn_check_state_size, but returns 0 at feature level 1, where the calling commands ignored
- * state_memory_max. */
-int txn_check_state_growth(const struct state *state, struct tg_errmsg *msg);
 /* TG_FENCED if a participant's request is not from its current registration. */
 int txn_check_epoch(const struct state *state, const struct request_key *key,
                     struct tg_errmsg *msg);

@@ -40,7 +40,7 @@ static int check_tables(const struct state *state, const struct txn *txn, struct
         if (!table_is_live(table))
             return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "table not found, tableName=%s%s",
                            table != NULL ? table->name : "",
-                           table != NULL && !table->purged && state->feature_level >= 3
+                           table != NULL && !table->purged
                                ? "; it is in the recycle bin, so use RECOVER TABLE and retry"
                                : "");
     }

@@ -183,13 +183,12 @@ static int check_placement(const struct table *table, const struct txn_load *loa
 }
 
 /* A commit visits every rowset of its transaction. */
-static int check_rowset_count(const struct state *state, const struct txn *txn, uint32_t added,
-                              struct tg_errmsg *msg)
+static int check_rowset_count(const struct txn *txn, uint32_t added, struct tg_errmsg *msg)
 {
     uint32_t count = added;
     for (uint32_t i = 0; i < txn->load_count; i++)
         count += txn->loads[i].tablet_count;
-    if (!state_replays_level_1(state) && count > TXN_ROWSETS_MAX)
+    if (count > TXN_ROWSETS_MAX)
         return tg_fail(msg, TG_LIMIT,
                        "the loads of transaction [%" PRIu64
                        "] write over %d rowsets, one for each load "
@@ -228,7 +227,7 @@ static int check_done(const struct state *state, const struct txn *txn,
                   ? job_check_batch(state, &command->batch, msg)
                   : tg_fail(msg, TG_INVALID, "a batch of a job must commit at once");
     if (err == 0)
-        err = check_rowset_count(state, txn, message->tablet_count, msg);
+        err = check_rowset_count(txn, message->tablet_count, msg);
     if (err == 0)
         err = auto_increment_check_report(state, table, load, command->auto_used,
                                           &command->auto_report, msg);
@@ -248,7 +247,7 @@ static int record_done(struct state *state, struct txn *txn,
     struct table *table = catalog_table_by_id(&state->catalog, load->table);
     struct txn_load before = *load;
     load->state = LOAD_DONE;
-    load->deletes |= command->deletes; /* raising the feature level may have set it */
+    load->deletes |= command->deletes; /* already set if it began before level 3 */
     load->lookup_version = command->lookup_version;
     load->job = load->deletes || load->lookup_version != 0 ? command->batch.job : 0;
     load->rows = message->rows;
@@ -274,7 +273,7 @@ static int record_done(struct state *state, struct txn *txn,
         if (command->batch.job != 0)
             job_add_batch(state, &command->batch, table->committed);
         if (load->commit_options.revert.version != 0)
-            revert_commit(state, table, &load->commit_options.revert);
+            revert_commit(table, &load->commit_options.revert);
     } else if (message->finish == LOAD_FINISH_PRECOMMIT) {
         txn_set_precommitted(state, txn);
     }

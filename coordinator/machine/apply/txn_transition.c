@@ -105,9 +105,9 @@ static bool restores_backup(const struct txn *txn)
 }
 
 /* Records that the table's newest version may have removed rows. */
-static void note_deletion(const struct state *state, struct table *table, uint64_t job)
+static void note_deletion(struct table *table, uint64_t job)
 {
-    if (state->feature_level < 3 || !table->schema.merge_on_write)
+    if (!table->schema.merge_on_write)
         return;
     if (job != table->deleting_job)
         table->others_deleted = table->deleted;
@@ -123,7 +123,7 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
     uint32_t written = txn_summarize_writes(state, txn, table, &writes);
     bool whole_table = txn_overwrites(txn, table->id) == OVERWRITE_TABLE;
     ref->version = table_add_version(table, whole_table);
-    if (ref->version == 1 && state->feature_level >= 3)
+    if (ref->version == 1)
         table->is_from_backup = restores_backup(txn);
     bool marked = false;
     txn->publish = tg_must_reallocarray(txn->publish, txn->publish_count + (size_t)written,
@@ -142,7 +142,7 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
                  marked;
     for (const struct txn_load *load = txn->loads; load < txn->loads + txn->load_count; load++)
         if (load->table == table->id && txn_load_may_delete(load))
-            note_deletion(state, table, load->job);
+            note_deletion(table, load->job);
     auto_increment_committed(table, txn);
     free(writes);
     return marked;
@@ -204,7 +204,7 @@ struct txn *txn_commit_truncate(struct state *state, struct table *table, const 
 {
     struct txn *txn = txn_commit_statement(state, table, "truncate", named == NULL);
     if (named == NULL) /* otherwise each partition records its truncation */
-        note_deletion(state, table, 0);
+        note_deletion(table, 0);
     txn->publish = tg_must_calloc(table->tablet_count, sizeof *txn->publish);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];
@@ -234,7 +234,7 @@ struct txn *txn_commit_restore(struct state *state, struct table *table, version
 {
     struct txn *txn = txn_commit_statement(state, table, "restore", false);
     if (parent + 1 < table->committed) /* RECOVER PARTITION restores the latest version */
-        note_deletion(state, table, 0);
+        note_deletion(table, 0);
     txn->tables[0].restore = true;
     txn->tables[0].parent = parent;
     txn->publish = tg_must_calloc(table->tablet_count, sizeof *txn->publish);
@@ -347,7 +347,7 @@ static bool may_precede_publish(const struct state *state, const struct txn_tabl
 
 void txn_note_delay(struct state *state, const struct txn *txn, const struct read_set *reads)
 {
-    if (state->feature_level < 3 || txn->state != TXN_COMMITTED || txn->table_count == 0)
+    if (txn->state != TXN_COMMITTED || txn->table_count == 0)
         return;
     bool spans_tables = txn->table_count > 1;
     for (uint32_t i = 0; i < reads->count; i++)

@@ -8,12 +8,7 @@
 
 /* NULL until something is archived. */
 struct table *archive_table(const struct state *state);
-/* Feature level 1 lacks the commands of replication.h. There, this moves the archive's replication
- * toward replication_of_cluster after each command. It rises only once the additional replica is
- * healthy. */
-void archive_table_adjust_replication(struct state *state);
-/* Notes that the archive may lack all that has happened until now, if it has ever lost rows.
- * Feature level 2 cannot store the time, so its losses count from the start of level 3. */
+/* Notes that the archive may lack all that has happened until now, if it has ever lost rows. */
 void archive_table_date_loss(struct state *state);
 
 #endif

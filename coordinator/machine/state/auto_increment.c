@@ -110,7 +110,7 @@ void auto_increment_lend(const struct state *state, struct table *table, txn_id 
         table->auto_ranges[table->auto_range_count++] = (struct auto_range){0};
     }
     struct auto_range *range = &table->auto_ranges[i];
-    if (!state_replays_level_1(state) && table->auto_tracking.first_load == 0)
+    if (table->auto_tracking.first_load == 0)
         table->auto_tracking =
             (struct auto_tracking){.first_load = load, .unknown_at = table->committed};
     range->next = MAX(range->next, range->supplied.end);

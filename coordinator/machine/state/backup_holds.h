@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The holds of a backup, from feature level 3. They are taken on all tables at once and have a
+/* The holds of a backup. They are taken on all tables at once and have a
  * reserve. If such a table is dropped, it stays in the recycle bin until its hold would expire, and
  * the user of the hold can still read it by its id. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_BACKUP_HOLDS_H

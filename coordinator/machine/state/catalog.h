@@ -22,7 +22,7 @@ enum {
     DATABASES_MAX = 4096,
     TABLES_MAX = 65536,
     TABLETS_MAX = 1 << 20,
-    TABLETS_DEFAULT_MAX = 1 << 17, /* from feature level 2; replaying the log depends on it */
+    TABLETS_DEFAULT_MAX = 1 << 17, /* replaying the log depends on it */
     TABLE_COST_TABLETS = 8,        /* visiting a table takes at most as long as so many tablets */
     TABLE_COMMENT_MAX = 256 * 1024
 };

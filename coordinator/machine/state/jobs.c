@@ -131,11 +131,10 @@ struct job *jobs_add(struct jobs *jobs, const struct job *job)
     return &jobs->list[jobs->count++];
 }
 
-void jobs_retire(struct jobs *jobs, struct job *job, uint32_t feature_level)
+void jobs_retire(struct jobs *jobs, struct job *job)
 {
     for (uint32_t i = job->source.count; i-- > 0;)
-        if ((feature_level >= 3 ? job_property_is_secret
-                                : job_property_is_secret_at_level_2)(job->source.list[i].name))
+        if (job_property_is_secret(job->source.list[i].name))
             properties_remove(&job->source, job->source.list[i].name);
     for (uint32_t i = 0; i < job->target_count; i++) {
         struct job_target full = job->targets[i];

@@ -9,8 +9,7 @@
 enum {
     JOBS_LIMIT = 32768,                     /* jobs that one user may create */
     JOBS_MAX = JOBS_LIMIT + JOBS_LIMIT / 8, /* with the reserve of fair_share.h */
-    /* The limit on Broker Loads, which each keep a transaction open, without and with the reserve.
-     * Below feature level 3, it applies to all jobs. */
+    /* The limit on Broker Loads, which each keep a transaction open, without and with the reserve. */
     BROKER_JOBS_LIMIT = 256,
     BROKER_JOBS_MAX = BROKER_JOBS_LIMIT + BROKER_JOBS_LIMIT / 8,
     JOBS_KEPT = 1000
@@ -50,7 +49,7 @@ uint64_t jobs_bytes(const struct jobs *jobs);
 /* Adds a copy of the job, which must have the highest id. The list must be below JOBS_MAX. */
 struct job *jobs_add(struct jobs *jobs, const struct job *job);
 /* Moves a job to the ended ones, without its secrets, paths and headers. */
-void jobs_retire(struct jobs *jobs, struct job *job, uint32_t feature_level);
+void jobs_retire(struct jobs *jobs, struct job *job);
 /* Frees the table jobs that are in a final state. Only jobs after the first of them move. */
 void jobs_remove_ended_tables(struct jobs *jobs);
 

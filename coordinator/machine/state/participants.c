@@ -49,10 +49,9 @@ bool participants_share_host(const struct participant_info *a, const struct part
     return port != NULL && strncmp(a->rpc, b->rpc, (size_t)(port - a->rpc) + 1) == 0;
 }
 
-uint8_t participants_closeness(const struct participant_info *a, const struct participant_info *b,
-                               bool count_hosts)
+uint8_t participants_closeness(const struct participant_info *a, const struct participant_info *b)
 {
-    bool same_host = count_hosts && participants_share_host(a, b);
+    bool same_host = participants_share_host(a, b);
     bool same_zone = strcmp(a->zone, b->zone) == 0 && (a->zone[0] != '\0' || same_host);
     return (uint8_t)(same_zone * REPLICAS_MAX + same_host);
 }

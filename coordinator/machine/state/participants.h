@@ -58,8 +58,7 @@ bool participants_share_host(const struct participant_info *a, const struct part
 /* How likely two participants are to fail together: 0 if they share neither a zone nor a host. The
  * host of one without a zone is its zone. In a sum over the other replicas of a tablet, which is
  * below 16, one shared zone outweighs all shared hosts. */
-uint8_t participants_closeness(const struct participant_info *a, const struct participant_info *b,
-                               bool count_hosts);
+uint8_t participants_closeness(const struct participant_info *a, const struct participant_info *b);
 /* Counts participants that are not decommissioning, other than `except` (0: none). */
 uint32_t participants_active(const struct participants *participants, node_id except);
 /* True if `epoch` is the node's current registration. */

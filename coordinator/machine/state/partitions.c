@@ -103,7 +103,7 @@ void partitions_remove_unused(struct state *state, struct table *table)
         const version_t dropped = table->partitions.list[i].dropped;
 
         unused[i] = unused[i] && open[i] == NULL;
-        if (unused[i] && dropped > table->forgotten_drop && state->feature_level >= 3)
+        if (unused[i] && dropped > table->forgotten_drop)
             table->forgotten_drop = dropped;
     }
     catalog_remove_partitions(&state->catalog, table, unused);

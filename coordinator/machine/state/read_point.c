@@ -177,7 +177,7 @@ int table_resolve_condition(const struct state *state, const struct table *table
 {
     const struct read_bound time = {.at = READ_TIME, .value = *number};
 
-    if (state->feature_level < 3 || *number < TIME_TEXT_FIRST_US ||
+    if (*number < TIME_TEXT_FIRST_US ||
         table_resolve_bound(state, &(struct time_lookup){0}, table, time, number, NULL) == 0)
         return 0;
     return tg_fail(msg, TG_CONFLICT,

@@ -30,7 +30,7 @@ uint64_t table_name_reused_us(const struct state *state, const struct table *tab
 int table_check_name(const struct state *state, const struct table *table, uint64_t us,
                      struct tg_errmsg *msg);
 
-/* For the number in a condition, which is a version or, from feature level 3, a time. Replaces a
+/* For the number in a condition, which is a version or a time. Replaces a
  * time with its version or, if that is archived, possibly an earlier one, which is stricter.
  * TG_CONFLICT if the time selects no version of this table. */
 int table_resolve_condition(const struct state *state, const struct table *table, uint64_t *number,

@@ -88,8 +88,7 @@ void replication_set_target(struct state *state, struct table *table, uint8_t re
 
 static void follow(struct state *state, struct table *table, uint8_t wanted)
 {
-    if (table->db == SYSTEM_DB_ID ? !state_replays_level_1(state)
-                                  : table->replication_grows && wanted > table->replication)
+    if (table->db == SYSTEM_DB_ID || (table->replication_grows && wanted > table->replication))
         replication_set_target(state, table, wanted);
 }
 

@@ -14,7 +14,7 @@
 
 void state_init(struct state *state)
 {
-    *state = (struct state){.feature_level = 1,
+    *state = (struct state){.feature_level = FEATURE_LEVEL_MIN,
                             .txn_low_water = 1,
                             .next_db = 1,
                             .next_table = 1,
@@ -88,8 +88,6 @@ uint64_t state_bytes(const struct state *state)
 
 uint32_t state_tablets_max(const struct state *state)
 {
-    if (state_replays_level_1(state))
-        return TABLETS_MAX;
     return state->limits.tablets_max != 0 ? state->limits.tablets_max : TABLETS_DEFAULT_MAX;
 }
 
@@ -99,7 +97,7 @@ uint32_t state_tables_max(const struct state *state)
     return tables < TABLES_MAX ? tables : TABLES_MAX;
 }
 
-/* The read epoch counts recoveries at every feature level. Should it pass a multiple in small steps,
+/* The read epoch counts recoveries. Should it pass a multiple in small steps,
  * that only voids the participants' points until their next heartbeat. */
 static struct log_point applied_point(const struct state *state)
 {
@@ -112,7 +110,7 @@ static struct log_point applied_point(const struct state *state)
 
 struct log_point state_log_point(const struct state *state)
 {
-    if (state_replays_level_1(state))
+    if (!state_is_formed(state))
         return (struct log_point){0};
     return applied_point(state);
 }
@@ -212,9 +210,21 @@ bool txn_has_publish_quorum(const struct state *state, const struct txn *txn, co
     return true;
 }
 
+int state_check_replay_level(uint32_t level, struct tg_errmsg *msg)
+{
+    if (level >= FEATURE_LEVEL_MIN)
+        return 0;
+    return tg_fail(msg, TG_UNSUPPORTED,
+                   "the Raft log would be replayed from feature level %u, but this release needs "
+                   "level %d; run release " PREVIOUS_RELEASE " on this coordinator until it has "
+                   "taken a snapshot at level %d; see \"A coordinator refuses its log\" in "
+                   "docs/operate/upgrading.md",
+                   level, FEATURE_LEVEL_MIN, FEATURE_LEVEL_MIN);
+}
+
 int state_check_node_level(const struct state *state, uint32_t level, struct tg_errmsg *msg)
 {
-    if (state_replays_level_1(state) || level >= state->feature_level)
+    if (!state_is_formed(state) || level >= state->feature_level)
         return 0;
     return tg_fail(
         msg, TG_REFUSED,
@@ -222,15 +232,15 @@ int state_check_node_level(const struct state *state, uint32_t level, struct tg_
         state->feature_level, level);
 }
 
-int state_require_level(const struct state *state, uint32_t level, const char *feature,
+int state_require_level(const struct state *state, uint32_t level, const char *what,
                         struct tg_errmsg *msg)
 {
-    if (level <= (state->cluster_uuid[0] != '\0' ? state->feature_level : FEATURE_LEVEL_MIN))
+    if (level <= state->feature_level)
         return 0;
     return tg_fail(msg, TG_UNSUPPORTED,
                    "%s needs feature level %u, but the cluster is at level %u; upgrade all nodes, "
                    "and remove hold_feature_level from the coordinators",
-                   feature, level, state->feature_level);
+                   what, level, state->feature_level);
 }
 
 struct table_zones state_table_zones(const struct state *state, const struct table *table)

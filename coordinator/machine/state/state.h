@@ -55,9 +55,9 @@ struct state {
     txn_id txn_low_water; /* all lower transactions are finished */
     uint64_t next_db, next_table, next_partition, next_tablet, next_txn, next_rowset;
     struct age_map ages;
-    struct age_map txn_ages;   /* maps elapsed time to transaction ids; from feature level 2 */
-    struct log_gaps gaps;      /* from feature level 2 */
-    struct id_skips txn_skips; /* from feature level 3 */
+    struct age_map txn_ages; /* maps elapsed time to transaction ids */
+    struct log_gaps gaps;
+    struct id_skips txn_skips;
     struct state_limits limits;
     struct participants participants;
     struct coordinators coordinators;
@@ -88,6 +88,13 @@ void state_close(struct state *state);
 /* Estimated memory of the state. Visits every tablet and unfinished load, and may differ between
  * coordinators. */
 uint64_t state_bytes(const struct state *state);
+
+/* Whether CLUSTER_INIT has been applied. */
+static inline bool state_is_formed(const struct state *state)
+{
+    return state->cluster_uuid[0] != '\0';
+}
+
 /* Whether the cluster's feature level has turned the feature on. While a log entry is applied, that
  * is the level at which the entry was logged. */
 static inline bool state_has(const struct state *state, enum feature feature)
@@ -103,7 +110,7 @@ struct table_zones state_table_zones(const struct state *state, const struct tab
 /* True if the transaction has finished and is no longer in memory, or its id was skipped. */
 bool state_txn_is_evicted(const struct state *state, txn_id txn);
 
-/* The point up to which the log is applied; zero below feature level 2. */
+/* The point up to which the log is applied; zero until the cluster has formed. */
 struct log_point state_log_point(const struct state *state);
 /* True if the point is of this cluster, but not in the applied log, and no recovery has accepted
  * its loss (rule 28: an old log is not served). */
@@ -136,26 +143,15 @@ uint64_t state_take_time(struct state *state);
 /* Advances txn_low_water past finished transactions, up to the first load lease. */
 void state_raise_low_water(struct state *state);
 
-/* Whether the entry being applied was logged at feature level 1. A cluster that began there may
- * still have such entries, and they must replay as they first applied. */
-static inline bool state_replays_level_1(const struct state *state)
-{
-    return state->feature_level < 2;
-}
-
-/* Whether a cluster has formed and is below FEATURE_LEVEL_MIN. Such a state is replayed, never
- * served. */
-static inline bool state_is_too_old(const struct state *state)
-{
-    return state->cluster_uuid[0] != '\0' && state->feature_level < FEATURE_LEVEL_MIN;
-}
-
-/* TG_REFUSED if a node that supports only `level` is too old for the cluster. All support 1. */
+/* TG_UNSUPPORTED if `level`, that of a snapshot or of CLUSTER_INIT, is below FEATURE_LEVEL_MIN. This
+ * build would not apply the entries that follow as their leader did. */
+int state_check_replay_level(uint32_t level, struct tg_errmsg *msg);
+/* TG_REFUSED if a node that supports only `level` is too old for the cluster. */
 int state_check_node_level(const struct state *state, uint32_t level, struct tg_errmsg *msg);
-/* TG_UNSUPPORTED if the cluster is below `level`. The message starts with `feature`, and tells the
- * user how to raise the level. The proposer checks every command, so only a feature without one
- * calls this. */
-int state_require_level(const struct state *state, uint32_t level, const char *feature,
+/* TG_UNSUPPORTED if the cluster is below `level`, an enum feature. The message starts with `what`,
+ * and tells the user how to raise the level. The proposer checks every command, so only a feature
+ * without one calls this. */
+int state_require_level(const struct state *state, uint32_t level, const char *what,
                         struct tg_errmsg *msg);
 
 #endif

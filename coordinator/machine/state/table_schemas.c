@@ -229,7 +229,7 @@ bool table_schema_holds(const struct table *table, version_t version)
     return true;
 }
 
-void table_restore_schema(struct table *table, version_t version, bool keeps_zone)
+void table_restore_schema(struct table *table, version_t version)
 {
     const struct schema *restored = table_schema_at(table, version);
     struct schema draft;
@@ -240,8 +240,7 @@ void table_restore_schema(struct table *table, version_t version, bool keeps_zon
         table->history.narrowed = table->committed;
     table_draft_schema(table, restored, &draft);
     /* The cluster's zone may have changed since the table got its own. */
-    if (keeps_zone && draft.ttl.seconds == 0 && draft.ttl.zone[0] == '\0' &&
-        column_time_has_timestamp(&draft))
+    if (draft.ttl.seconds == 0 && draft.ttl.zone[0] == '\0' && column_time_has_timestamp(&draft))
         row_ttl_zone(&table->schema.ttl, draft.ttl.zone);
     for (uint32_t i = 0; i < draft.column_count; i++)
         draft.columns[i].typed_by = draft.id;

@@ -36,8 +36,8 @@ void table_set_schema(struct table *table, const struct schema *draft);
 /* TG_REFUSED if restoring the schema of a readable version would exceed a limit on the history. */
 int table_check_schema_restore(const struct table *table, version_t version, struct tg_errmsg *msg);
 /* Gives the latest committed version the schema of `version`; call table_check_schema_restore
- * first. With `keeps_zone`, TIMESTAMP values keep a zone that was recorded after `version`. */
-void table_restore_schema(struct table *table, version_t version, bool keeps_zone);
+ * first. TIMESTAMP values keep a zone that was recorded after `version`. */
+void table_restore_schema(struct table *table, version_t version);
 /* Whether restoring the schema of `version` brings back a column, a type or a nullability, so that
  * open loads can no longer commit. */
 bool table_restore_narrows(const struct table *table, version_t version);

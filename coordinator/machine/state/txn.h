@@ -11,7 +11,7 @@
 
 enum load_state { LOAD_RUNNING = 1, LOAD_DONE = 2, LOAD_FAILED = 3 };
 
-enum { TXN_ROWSETS_MAX = 2 * TXN_TABLETS_MAX /* from feature level 2 */ };
+enum { TXN_ROWSETS_MAX = 2 * TXN_TABLETS_MAX };
 
 /* The rows that one load wrote to one tablet. */
 struct txn_load_tablet {

@@ -19,10 +19,7 @@ bool state_allows(const struct state *state, const char *user, uint32_t any_of, 
 bool txn_is_controlled_by(const struct state *state, const struct txn *txn, const char *user,
                           uint32_t any_of)
 {
-    /* Commands use this, and those before level 2 went by the name alone. */
-    const uint64_t begin_us = state_replays_level_1(state) ? UINT64_MAX : txn->begin_us;
-
-    return users_is_owner(&state->users, user, txn->user, begin_us) ||
+    return users_is_owner(&state->users, user, txn->user, txn->begin_us) ||
            state_allows(state, user, any_of, txn->db, 0);
 }
 

@@ -140,10 +140,6 @@ static int start_statement(struct op_call *call, struct tg_errmsg *msg)
     } else if (err != TG_NOMEM) {
         err = op_run_statement(call, msg); /* it refuses the statements that need a connection */
     }
-    if (err == TG_SYNTAX && statement.filter.at > 0) /* a coordinator of 0.2.0 passes it on */
-        return tg_fail(msg, TG_UNSUPPORTED,
-                       "this coordinator cannot apply the statement's WHERE, ORDER BY or LIMIT; "
-                       "connect to an upgraded one, or finish the upgrade");
     return err;
 }
 

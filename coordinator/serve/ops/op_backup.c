@@ -479,8 +479,6 @@ int op_renew_backup(struct op_call *call, struct tg_errmsg *msg)
                               .backup_hold.first_table = op_call_arg(call, "first_table")->number};
     const struct table *table = op_state(call)->catalog.tables;
 
-    if (state_require_level(op_state(call), 3, "the hold of a backup", msg) != 0)
-        return TG_UNSUPPORTED;
     memcpy(command.backup_hold.name, op_call_arg(call, "name")->text, NAME_BYTES);
     while (table != NULL && backup_hold_find(table, command.backup_hold.name, call->user) == NULL)
         table = table->hh.next;

@@ -278,10 +278,8 @@ static int propose_job(struct op_call *call, struct tg_errmsg *msg)
                                       .job = call->draft.job, /* borrowed */
                                       .label_free_until = call->label_free_until}};
 
-    const char *property = job_level_3_property(&call->draft.job);
-    int err = property != NULL ? state_require_level(op_state(call), 3, property, msg) : 0;
-    if (err == 0 && job_uses_node_identity(&call->draft.job))
-        err = op_authorize(call, PRIV_ADMIN, "", "", msg);
+    const int err =
+        job_uses_node_identity(&call->draft.job) ? op_authorize(call, PRIV_ADMIN, "", "", msg) : 0;
     call->request.done = on_applied;
     if (err == 0)
         op_submit(call, &command);

@@ -72,7 +72,7 @@ static void build_create_table(const struct op_call *call, struct command *comma
     create->indexes = stmt->indexes;
     build_window(call, &create->window);
     create->candidate_count = find_candidates(call, create->replication, create->candidates);
-    if (!stmt->has_auto_buckets || op_state(call)->feature_level < 3)
+    if (!stmt->has_auto_buckets)
         return;
     const struct table empty = {.has_auto_buckets = true,
                                 .default_buckets = stmt->bucket_count,
@@ -143,60 +143,14 @@ static int copy_table(struct op_call *call, struct tg_errmsg *msg)
     return 0;
 }
 
-/* A participant of 0.2.0 would store NULL for "true" and "false" in such a column. */
-static int check_booleans(struct op_call *call, struct tg_errmsg *msg)
-{
-    for (uint32_t i = 0; i < COLUMNS_MAX; i++)
-        if (call->stmt.forms[i].was_boolean)
-            return state_require_level(op_state(call), 3,
-                                       "BOOLEAN in MySQL's dialect, unlike TINYINT(1),", msg);
-    return 0;
-}
-
-static void omit_level_3_of_column(struct schema_column *column, const struct column_form *form)
-{
-    if (form->needs_dialect) {
-        free(column->mysql_type);
-        column->mysql_type = NULL;
-    }
-    column->is_normalized = column->is_unique = false;
-    column->has_zero_default &= column->nullable; /* otherwise it equals having no default */
-}
-
-/* Until the level rises, a definition is stored as 0.2.0 stored it. */
-static int omit_level_3(struct op_call *call, struct command *command, struct tg_errmsg *msg)
-{
-    struct statement *stmt = &call->stmt;
-
-    if (stmt->respells_partition) /* its rows would keep their spelling */
-        return state_require_level(op_state(call), 3, "normalizing a partition value", msg);
-    if (command->type == COMMAND_CREATE_TABLE) {
-        if (stmt->names_dialect && stmt->schema.dialect != TABLE_DIALECT_IMPLIED)
-            return state_require_level(op_state(call), 3, "the property 'dialect'", msg);
-        command->create_table.schema.dialect = TABLE_DIALECT_IMPLIED;
-        for (uint32_t i = 0; i < schema_visible_count(&stmt->schema); i++)
-            omit_level_3_of_column(&stmt->schema.columns[schema_declared(&stmt->schema, i)],
-                                   &stmt->forms[i]);
-    }
-    for (uint32_t i = 0; i < stmt->change.count; i++)
-        omit_level_3_of_column(&stmt->change.list[i].column, &stmt->forms[i]);
-    for (uint32_t i = 0; i < stmt->indexes.count; i++)
-        stmt->indexes.list[i].is_unique = false;
-    return 0;
-}
-
 /* Returns TG_BUSY if the command has to wait for others that grow the state. */
 static int propose(struct op_call *call, struct command *command, struct tg_errmsg *msg)
 {
     const bool grows = command->type == COMMAND_CREATE_TABLE ||
                        command->type == COMMAND_ALTER_COLUMNS ||
                        command->type == COMMAND_PARTITION_ADD || call->stmt.indexes.count > 0;
-    int err = check_booleans(call, msg);
+    const int err = grows ? op_begin_growth(call, msg) : 0;
 
-    if (err == 0 && op_state(call)->feature_level < 3)
-        err = omit_level_3(call, command, msg);
-    if (err == 0 && grows)
-        err = op_begin_growth(call, msg);
     if (err == 0)
         op_propose(call, command, NULL);
     return err;
@@ -209,7 +163,7 @@ static int change_tables(struct op_call *call, struct tg_errmsg *msg)
                                                 .changes = call->stmt.tables,
                                                 .recycle_s = call->context.recycle_bin_keep_s}};
 
-    command.change_tables.force = call->stmt.force && op_state(call)->feature_level >= 3;
+    command.change_tables.force = call->stmt.force;
     return propose(call, &command, msg);
 }
 
@@ -228,8 +182,6 @@ static int alter_columns(struct op_call *call, struct tg_errmsg *msg)
             return tg_fail(msg, TG_UNSUPPORTED,
                            "adding a PRIMARY KEY is not supported; copy the rows to a new table");
     ddl_alter_choose_dialect(&call->stmt, &table->schema);
-    /* Before level 3, only a change that depends on it has the flag, and is refused. */
-    call->stmt.change.follows_dialect |= op_state(call)->feature_level >= 3;
     build_alter_schema(call, &command);
     return propose(call, &command, msg);
 }

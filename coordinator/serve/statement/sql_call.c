@@ -10,7 +10,6 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/endian.h"
-#include "common/base/err_legacy.h"
 #include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 #include "coordinator/serve/statement/process_call.h"
@@ -415,15 +414,10 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
         struct tg_errmsg msg;
 
         tg_fail(&msg, reply.cause, "%s", reply.message);
-        if (reply.cause == 0)
-            err_legacy_find_cause(reply.err, &msg);
         sql_fail_with(&call->ctx, is_lost ? TG_TXN_ABORTED : reply.err, &msg);
         finish(call, (struct sql_outcome){0});
     } else if (reply.done && call->open.session.step != SQL_TXN_NONE) {
         continue_transaction(call, &reply);
-    } else if (call->is_select && reply.done && reply.unseen_table[0] != '\0') {
-        sql_fail(&call->ctx, TG_UNSUPPORTED, SQL_OWN_WRITES_ERROR, reply.unseen_table);
-        finish(call, (struct sql_outcome){0});
     } else if (reply.wants_input) {
         call->cursor = RUNNING;
         supply_input(call, reply.file_name);
@@ -504,12 +498,9 @@ static void run_on_participant(struct sql_call *call)
     const struct sql_transaction *transaction = &session->transaction;
     const struct state *state = frontend_state(call->frontend);
     struct backend bound = {.node = transaction->node};
-    struct tg_errmsg msg;
 
     memcpy(bound.rpc, transaction->rpc, sizeof bound.rpc);
     session->feature_level = state->feature_level;
-    if (session->is_serializable && state_require_level(state, 3, "SERIALIZABLE", &msg) != 0)
-        sql_fail_with(&call->ctx, TG_UNSUPPORTED, &msg);
     if (finish_if_stopped(call))
         return;
     if (call->is_select && !session->describes && transaction->wants_snapshot &&
@@ -782,10 +773,6 @@ static int check_statement(const struct sql_call *call, const struct session_sta
         return tg_fail(msg, TG_UNSUPPORTED,
                        "USE, SET and DO need a session, and a statement over HTTP has none; "
                        "connect to the MySQL port");
-    /* A leader of 0.2.0 ignores filter_rows. */
-    if (statement->filter.at > 0 && statement->form.truncates &&
-        state_require_level(frontend_state(call->frontend), 3, "this filter of SHOW", msg) != 0)
-        return TG_UNSUPPORTED;
     return session_call_check(&call->open.session, statement, buf_slice(&call->open.text), msg);
 }
 

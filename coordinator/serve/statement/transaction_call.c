@@ -9,7 +9,6 @@
 
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
-#include "common/base/err_legacy.h"
 #include "common/proto/msg_reserve.h"
 
 struct transaction_call {
@@ -114,8 +113,6 @@ static void on_committed(void *data, const struct rpc_reply *response)
         return;
     } else {
         tg_fail(&call->msg, reply.cause, "%.400s", doris_reason(reply.msg));
-        if (reply.cause == 0)
-            err_legacy_find_cause(0, &call->msg);
         const bool conflicts =
             reply.cause == TG_CONFLICT || call->msg.cause == CAUSE_WRITE_CONFLICT;
         call->err = conflicts ? TG_CONFLICT : TG_TXN_ABORTED;

@@ -506,7 +506,6 @@ static struct merge_policy policy_of(const struct compactor *c, const struct tab
         .merge_runs = c->options.merge_runs,
         .history_rows = c->options.history_rows,
         .idle = tablet->flushed,
-        .may_prune = c->may_prune,
         .thorough = clean_requested(tablet) && (flushed || tablet->backoff_ms[WORK_FLUSH] != 0),
         .compact =
             compaction_tail_has(state, tablet->compact_version) ? 0 : tablet->compact_version};
@@ -949,7 +948,6 @@ void compactor_on_heartbeat_response(struct compactor *c,
     for (uint32_t i = 0; i < response->visible_count; i++)
         tablet_set_note_visible(c->options.tablets, response->visible[i].tablet,
                                 response->visible[i].version);
-    c->may_prune = response->feature_level >= 3;
     if (response->order_count == 0)
         return;
     const struct msg_heartbeat_reply orders = {.orders = response->orders,

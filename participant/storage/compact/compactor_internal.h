@@ -69,7 +69,6 @@ struct compactor {
 
     /* The event loop uses these without the lock, which may be held while thousands of tablets are
      * examined. */
-    atomic_bool may_prune;                       /* the feature level allows it */
     _Atomic(struct msg_heartbeat_reply *) inbox; /* orders that are not yet accepted, or NULL */
     struct {
 #define X(name) _Atomic uint64_t name;

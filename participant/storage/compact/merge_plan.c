@@ -302,8 +302,8 @@ static struct merge_plan clean_group(const struct manifest *manifest,
             garbage_has_columns(manifest, &manifest->runs[first]))
             return plan;
     }
-    return manifest->keyed && policy->may_prune ? plan_pruning(manifest, policy, group, thorough)
-                                                : (struct merge_plan){0};
+    return manifest->keyed ? plan_pruning(manifest, policy, group, thorough)
+                           : (struct merge_plan){0};
 }
 
 struct merge_plan merge_plan_clean(const struct manifest *manifest,

@@ -19,7 +19,6 @@ struct merge_policy {
     bool idle;         /* merge more eagerly */
     bool thorough;     /* remove all garbage, however little */
     bool small_only;   /* plan no large merge */
-    bool may_prune;    /* feature level 3 */
     version_t compact; /* merge the current runs up to this version into one */
     version_t after;   /* runs that start at or before this version are left alone */
 };

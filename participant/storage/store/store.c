@@ -262,7 +262,9 @@ static int check_format(struct store *store, bool *is_new, struct tg_errmsg *msg
     if (format == STORE_FORMAT)
         return 0;
     if (format == STORE_FORMAT_LEVEL_1)
-        return tg_fail(msg, TG_UNSUPPORTED, "data_dir " FEATURE_LEVEL_TOO_OLD);
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       "data_dir is at feature level 1, which this release does not support; "
+                       "run release 0.2.0 and then each later one, without hold_feature_level");
     return tg_fail(msg, TG_UNSUPPORTED,
                    "store format %u is not supported (expected %u); keep the directory, and run "
                    "the Tidegate version that wrote it",

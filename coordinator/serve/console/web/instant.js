@@ -56,13 +56,10 @@ function confirmRestore(view, { db, table }, version) {
     ];
   }
   async function action() {
-    const { committed, closed_us } = await latest;
-    const restore = (if_version) =>
-      view.api.call([db, table, "_restore"], { version: target, if_version }, { method: "POST" });
-    // A reused name needs a time, and a cluster at feature level 2 a version.
-    const result = await restore(closed_us).catch((error) =>
-      error.code === 409 ? restore(committed) : Promise.reject(error),
-    );
+    const { closed_us } = await latest;
+    // The condition is a time, because a version could belong to another table with this name.
+    const query = { version: target, if_version: closed_us };
+    const result = await view.api.call([db, table, "_restore"], query, { method: "POST" });
     const selected = result.state === "COMPLETED" ? result.version : null;
     location.hash = tableHref({ db, table }, { version: selected });
   }

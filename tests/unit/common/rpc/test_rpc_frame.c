@@ -230,17 +230,6 @@ static void test_error_has_its_cause(void **state)
 
     text = rpc_error_encode(TG_INVALID, TG_ERRMSG("value 'unknown column'"), bytes);
     assert_int_equal(decode_error(TG_INVALID, text).cause, TG_INVALID);
-    assert_string_equal((char *)bytes, "value 'unknown column'"); /* what 0.2.0 reads */
-}
-
-static void test_error_of_0_2_0(void **state)
-{
-    (void)state;
-    const struct slice table = slice_str("Unknown table 'unknown database'");
-    const struct slice expired = slice_str("version 3 has expired; the earliest version is 12");
-    assert_int_equal(decode_error(TG_NOT_FOUND, table).cause, CAUSE_UNKNOWN_TABLE);
-    assert_int_equal(decode_error(TG_SYNTAX, table).cause, TG_SYNTAX);
-    assert_int_equal(decode_error(TG_EXPIRED, expired).number, 12);
 }
 
 int main(void)
@@ -249,7 +238,6 @@ int main(void)
         cmocka_unit_test(test_split_input),
         cmocka_unit_test(test_empty_frame),
         cmocka_unit_test(test_error_has_its_cause),
-        cmocka_unit_test(test_error_of_0_2_0),
         cmocka_unit_test(test_bit_flips_are_detected),
         cmocka_unit_test(test_limits_checked_before_allocation),
         cmocka_unit_test(test_large_body_is_not_copied),

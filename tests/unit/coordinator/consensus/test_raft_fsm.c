@@ -137,9 +137,35 @@ static void test_replay_after_snapshot_is_idempotent(void **state)
     state_builder_close(&builder);
 }
 
+/* A leader of the previous release can send either, and libraft can fall back to an older snapshot. */
+static void test_log_and_snapshot_of_an_earlier_level_are_refused(void **unused)
+{
+    (void)unused;
+    for (uint32_t level = 0; level <= FEATURE_LEVEL_MAX; level++) {
+        const int expected = level < FEATURE_LEVEL_MIN ? TG_UNSUPPORTED : 0;
+        struct buf snapshot = BUF_INIT;
+        struct state_builder b;
+        struct state state;
+        uint64_t index;
+        uint32_t count;
+
+        state_builder_init_at(&b, level);
+        state_init(&state);
+        const struct slice entry = slice_of(b.log.data + 8, b.log.len - 8);
+        assert_int_equal(batch_apply(&state, entry, NULL, 0, &count, NULL), expected);
+        assert_int_equal(raft_fsm_encode_snapshot(&b.state, 1, &snapshot), 0);
+        assert_int_equal(raft_fsm_decode_snapshot(buf_slice(&snapshot), &state, &index, NULL),
+                         expected);
+        buf_close(&snapshot);
+        state_close(&state);
+        state_builder_close(&b);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_log_and_snapshot_of_an_earlier_level_are_refused),
         cmocka_unit_test(test_snapshot_round_trip),
         cmocka_unit_test(test_restore_replaces_state),
         cmocka_unit_test(test_corrupt_snapshot_leaves_state_unchanged),

@@ -79,39 +79,51 @@ static bool is_refused(const struct test_dir *dir)
     const int err = data_dir_open(dir->path, &lock, raft_dir, &msg);
 
     close(lock);
-    assert_true(err == 0 || strstr(msg.text, "run release 0.2.0") != NULL);
+    assert_true(err == 0 || strstr(msg.text, "run release " PREVIOUS_RELEASE) != NULL);
     return err != 0;
 }
 
-static void test_level_1_is_refused_until_the_log_raises_it(void **state)
+static void write_snapshot(struct test_dir *dir, const char *name, uint32_t level)
 {
-    const struct command raise = {.type = COMMAND_RAISE_FEATURE_LEVEL, .feature_level.level = 2};
-    struct test_dir *dir = *state;
     struct buf snapshot = BUF_INIT;
     struct state_builder b;
 
-    char created[DATA_DIR_RAFT_BYTES];
-    int owner;
-    assert_int_equal(data_dir_open(dir->path, &owner, created, NULL), 0);
-    assert_int_equal(data_dir_claim(owner, 1, NULL), 0);
-    close(owner);
-    state_builder_init_at(&b, 1);
-    write_segment(dir, "raft/1-1", &b, 0);
-    assert_false(is_refused(dir)); /* a new node that is still receiving the log */
-    test_dir_write(dir, "lock", "1 9\n", 4);
-    assert_true(is_refused(dir));
-
+    state_builder_init_at(&b, level);
     assert_int_equal(raft_fsm_encode_snapshot(&b.state, 1, &snapshot), 0);
-    test_dir_write(dir, "raft/snapshot-1-1-1", snapshot.data, snapshot.len);
-    test_dir_write(dir, "raft/1-1", "", 0);
-    for (size_t torn = 60; torn-- > 0;) {
-        assert_true(is_refused(dir));
-        assert_int_equal(state_builder_apply(&b, &raise), 0);
-        write_segment(dir, "raft/open-1", &b, torn);
-    }
-    assert_false(is_refused(dir));
+    test_dir_write(dir, name, snapshot.data, snapshot.len);
     buf_close(&snapshot);
     state_builder_close(&b);
+}
+
+static void test_replay_must_begin_at_a_supported_level(void **state)
+{
+    const struct command raise = {.type = COMMAND_RAISE_FEATURE_LEVEL,
+                                  .feature_level.level = FEATURE_LEVEL_MAX};
+    struct test_dir *dir = *state;
+    struct state_builder b;
+
+    assert_false(is_refused(dir));
+    for (size_t torn = 1; torn < 60; torn++) {
+        state_builder_init_at(&b, FEATURE_LEVEL_MIN);
+        write_segment(dir, "raft/1-1", &b, torn);
+        assert_false(is_refused(dir));
+        state_builder_close(&b);
+    }
+    for (uint32_t level = FEATURE_LEVEL_MAX + 1; level-- > 0;) {
+        state_builder_init_at(&b, level);
+        write_segment(dir, "raft/1-1", &b, 0);
+        assert_int_equal(state_builder_apply(&b, &raise), 0);
+        write_segment(dir, "raft/open-1", &b, 0);
+        assert_int_equal(is_refused(dir), level < FEATURE_LEVEL_MIN);
+        state_builder_close(&b);
+    }
+    write_snapshot(dir, "raft/snapshot-1-9-1", FEATURE_LEVEL_MIN - 1);
+    test_dir_write(dir, "raft/snapshot-1-9-1.meta", "m", 1);
+    assert_true(is_refused(dir));
+    write_snapshot(dir, "raft/snapshot-1-10-1", FEATURE_LEVEL_MIN);
+    assert_true(is_refused(dir)); /* libraft ignores a snapshot without metadata */
+    test_dir_write(dir, "raft/snapshot-1-10-1.meta", "m", 1);
+    assert_false(is_refused(dir));
 }
 
 static void test_unreadable_lock_fails(void **state)
@@ -181,7 +193,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_owner, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_other_format_is_refused_untouched, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_unreadable_lock_fails, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_level_1_is_refused_until_the_log_raises_it, set_up,
+        cmocka_unit_test_setup_teardown(test_replay_must_begin_at_a_supported_level, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_join_nonce_is_stable, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_lock_is_exclusive, set_up, tear_down),

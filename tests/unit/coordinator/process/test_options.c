@@ -41,28 +41,6 @@ static void test_defaults(void **state)
     assert_string_equal(own.http, "127.0.0.1:8030");
 }
 
-static void test_list_with_ids(void **state)
-{
-    struct coordinator_options options;
-    struct coordinator_info own;
-    char list[COORDINATORS_MAX][ADDRESS_BYTES];
-    struct tg_errmsg msg;
-    uint32_t count;
-
-    (void)state;
-    set_defaults(&options);
-    options.coordinator_id = 7;
-    strcpy(options.coordinators, "1=a.example:1:2:3, 7=[::7]:4:5:6");
-    assert_int_equal(coordinator_options_check(&options, &msg), 0);
-    assert_int_equal(coordinator_options_peers(&options, list, &count, &msg), 0);
-    assert_int_equal(count, 2);
-    assert_string_equal(list[0], "a.example:2");
-    assert_string_equal(list[1], "[::7]:5");
-    assert_int_equal(coordinator_options_own(&options, &own, &msg), 0);
-    assert_string_equal(own.raft, "[::7]:4");
-    assert_string_equal(own.http, "[::7]:6");
-}
-
 static void assert_rejected(const char *coordinators, const char *reason)
 {
     struct coordinator_options options;
@@ -77,26 +55,13 @@ static void assert_rejected(const char *coordinators, const char *reason)
 static void test_invalid_coordinator_list(void **state)
 {
     (void)state;
-    assert_rejected("1=h:1:2:3,h", "is not id=host");
+    assert_rejected("1=h:1:2:3,h", "the cluster assigns ids");
     assert_rejected("h:1:2:3", "coordinators");
     assert_rejected("h,h:9020", "duplicate address");
     assert_rejected("h,0.0.0.0", "wildcard");
     assert_rejected(",", "no address");
     assert_rejected("a,b,c,d,e,f,g,h,i,j", "limit 9");
-    assert_rejected("1=h", "is not id=host");
-    assert_rejected("1=h:1:2", "is not id=host");
-    assert_rejected("1=h:1:2:99999", "is not id=host");
-    assert_rejected("0=h:1:2:3", "is not id=host");
-    assert_rejected("1=:1:2:3", "is not id=host");
-    assert_rejected("1=h:1:2:3,1=h:4:5:6", "more than one entry");
-    assert_rejected("1=::1:1:2:3", "brackets");
-    assert_rejected("1=[h]:1:2:3", "not a host name");
-    assert_rejected("1=h:1:2:3,2=[::]:1:2:3", "wildcard");
-    assert_rejected("2=h:1:2:3", "no entry for");
-    assert_rejected(
-        "1=a:1:2:3,2=b:1:2:3,3=c:1:2:3,4=d:1:2:3,5=e:1:2:3,6=f:1:2:3,7=g:1:2:3,8=h:1:2:3,"
-        "9=i:1:2:3,10=j:1:2:3",
-        "limit 9");
+    assert_rejected("a,b,c,d,e,f,g,h,i,j", "limit 9");
 }
 
 static void test_empty_password_needs_loopback(void **state)
@@ -162,7 +127,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_defaults),
-        cmocka_unit_test(test_list_with_ids),
         cmocka_unit_test(test_invalid_coordinator_list),
         cmocka_unit_test(test_empty_password_needs_loopback),
         cmocka_unit_test(test_heartbeat_limit),

@@ -72,20 +72,6 @@ static void test_the_last_write_of_a_key_wins(void **state)
     }
 }
 
-static void test_a_batch_has_the_conditions_of_all_its_statements(void **state)
-{
-    static const version_t versions[] = {0, 5, 7, 0};
-    struct written_table table = {.is_keyed = true};
-
-    (void)state;
-    for (uint8_t i = 0; i < 4; i++)
-        assert_true(add(&table, 'a', i, 0, versions[i]));
-    assert_int_equal(table.batch_count, 1);
-    assert_true(table.batches[0]->options.commit_options.condition.has_since);
-    assert_int_equal(table.batches[0]->options.commit_options.condition.since, 5);
-    written_table_close(&table);
-}
-
 static void test_a_refused_statement_leaves_no_rows(void **state)
 {
     static struct memory_budget budget = {.limit = 1 << 20, .holders = "tests", .advice = ""};
@@ -141,7 +127,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_last_write_of_a_key_wins),
-        cmocka_unit_test(test_a_batch_has_the_conditions_of_all_its_statements),
         cmocka_unit_test(test_only_other_keys_can_be_read),
         cmocka_unit_test(test_a_refused_statement_leaves_no_rows),
     };

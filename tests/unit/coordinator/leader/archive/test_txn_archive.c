@@ -746,14 +746,13 @@ static void test_default_period(void **state)
     struct state_builder b;
 
     (void)state;
-    for (uint32_t level = 1; level <= 2; level++) {
-        state_builder_init_at(&b, level);
-        b.state.feature_level = 2;
-        assert_int_equal(archive_keep_ms(&b.state, 0), level == 2 ? UINT64_C(90) * DAY_MS : 0);
-        assert_int_equal(archive_keep_ms(&b.state, DAY_MS), DAY_MS);
-        assert_int_equal(archive_keep_ms(&b.state, 1), b.state.limits.label_keep_ms);
-        state_builder_close(&b);
-    }
+    state_builder_init(&b);
+    assert_int_equal(archive_keep_ms(&b.state, 0), UINT64_C(90) * DAY_MS);
+    assert_int_equal(archive_keep_ms(&b.state, DAY_MS), DAY_MS);
+    assert_int_equal(archive_keep_ms(&b.state, 1), b.state.limits.label_keep_ms);
+    b.state.limits.archive_default_ms = 0; /* as in a cluster that 0.1.0 created */
+    assert_int_equal(archive_keep_ms(&b.state, 0), 0);
+    state_builder_close(&b);
 }
 
 #define TEST(name)         cmocka_unit_test_setup_teardown(name, setup, teardown)

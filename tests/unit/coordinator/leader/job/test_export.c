@@ -331,18 +331,12 @@ static void test_export_reports_its_limit_on_files(void **state)
     struct call *call = start_export();
 
     (void)state;
-    for (uint32_t level = 2; level <= 3; level++) {
-        const struct export_progress progress = {.number = level, .used_percent = 80};
-        uint64_t percent[LIMIT_KINDS] = {0};
+    const struct export_progress progress = {.number = 2, .used_percent = 80};
+    uint64_t percent[LIMIT_KINDS] = {0};
 
-        replicated->feature_level = level;
-        answer(call, (struct msg_task_reply){.outcome = TASK_DONE, .exported = progress});
-        assert_int_equal(replicated->jobs.list[0].lake.progress.number, level);
-        assert_int_equal(limit_usage_of_table(replicated, table, percent),
-                         level < 3 ? 0 : 1 << LIMIT_export_files);
-        commit_version();
-        call = take(TASK_LOAD);
-    }
+    answer(call, (struct msg_task_reply){.outcome = TASK_DONE, .exported = progress});
+    assert_int_equal(replicated->jobs.list[0].lake.progress.number, 2);
+    assert_int_equal(limit_usage_of_table(replicated, table, percent), 1 << LIMIT_export_files);
 }
 
 static void test_imported_export_holds_its_table(void **state)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Up to 5,000 Routine Loads and as many exports on 50 participants. */
+#include "coordinator/leader/status/limit_usage.h"
 #include "tests/unit/coordinator/leader/job/job_fixture.h"
 
 enum {
@@ -76,8 +77,9 @@ static void run_for(unsigned ms)
 static void add_participants(void)
 {
     for (node_id node = 4; node <= NODES; node++) {
-        struct command command = {.type = COMMAND_PARTICIPANT_REGISTER,
-                                  .participant = {.message.new_nonce = node, .feature_level = 3}};
+        struct command command = {
+            .type = COMMAND_PARTICIPANT_REGISTER,
+            .participant = {.message.new_nonce = node, .feature_level = FEATURE_LEVEL_MAX}};
 
         snprintf(command.participant.message.node_uuid, UUID_BYTES, "node %u", node);
         assert_int_equal(fake_consensus_do(f.scene.fake, &command).err, 0);
@@ -138,6 +140,9 @@ static void test_all_jobs_progress_with_bounded_work(void **state)
         print_message("%u jobs: %u idle probes/s, %u tasks, at most %u requests in a tick\n",
                       jobs->count, probes_per_s, cluster.loads, cluster.most_per_tick);
     }
+    uint64_t percent[LIMIT_KINDS] = {0};
+    limit_usage_of_cluster(coordinator_scene_state(&f.scene), 0, 0, percent);
+    assert_int_equal(percent[LIMIT_jobs], 100 * jobs->count / JOBS_LIMIT);
     expect("SHOW ROUTINE LOAD", "RUNNING");
     expect("SHOW EXPORT", "RUNNING");
     sql("PAUSE ALL ROUTINE LOAD");
@@ -149,9 +154,6 @@ static void test_all_jobs_progress_with_bounded_work(void **state)
     run_for(INTERVAL_MS);
     assert_int_equal(jobs->ended_count, 200);
     check_lookups(jobs);
-    ((struct state *)coordinator_scene_state(&f.scene))->feature_level = 2;
-    expect(CREATE KAFKA(""), "already has 9800 load jobs");
-    ((struct state *)coordinator_scene_state(&f.scene))->feature_level = 3;
 }
 
 int main(void)

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Statements on jobs, and those that affect them. */
-#include "coordinator/leader/status/limit_usage.h"
 #include "tests/unit/coordinator/leader/job/job_fixture.h"
 
 static void test_clauses_become_headers(void **state)
@@ -53,7 +52,6 @@ static void test_invalid_statements(void **state)
     expect(CREATE KAFKA(", 'kafka_partitions' = '0,1,1'"), "lists 1 twice");
     expect(CREATE KAFKA(", 'kafka_partitions' = '1024'"), "from 0 to 1023");
     expect("SHOW CREATE ROUTINE LOAD FOR j", "ROUTINE LOAD is not supported");
-    expect("SHOW LOAD LIMIT 1", "finish the upgrade"); /* as 0.2.0 forwards it */
     expect("SHOW LOAD WARNINGS", "WARNINGS is not supported");
     expect(LOAD " WITH HDFS ()", "HDFS is not supported");
     expect("CANCEL LOAD WHERE LABEL = ''", "expected a job name");
@@ -78,19 +76,13 @@ static void test_lists_are_bounded(void **state)
     sql("CREATE USER ann IDENTIFIED BY 'a'");
     sql("GRANT LOAD_PRIV ON d.t TO ann");
     f.user = "ann";
-    ((struct state *)coordinator_scene_state(&f.scene))->feature_level = 1;
-    expect(LOAD, "already has 256 load jobs");
-    ((struct state *)coordinator_scene_state(&f.scene))->feature_level = 2;
     for (int i = 0; i <= 16; i++) {
         char text[128];
         snprintf(text, sizeof text, "LOAD LABEL a%d (DATA INFILE ('http://h/a') INTO TABLE t)", i);
-        expect(text, i < 16 ? "exec_status" : "already has 272 load jobs");
+        expect(text, i < 16 ? "exec_status" : "already has 272 Broker Loads");
     }
     f.user = "root";
-    expect(LOAD, "already has 272 load jobs");
-    uint64_t percent[LIMIT_KINDS] = {0};
-    assert_int_equal(limit_usage_of_cluster(coordinator_scene_state(&f.scene), 0, 0, percent),
-                     1 << LIMIT_jobs);
+    expect(LOAD, "already has 272 Broker Loads");
     sql("CANCEL LOAD WHERE STATE = 'PENDING'");
 }
 

@@ -111,8 +111,6 @@ static void test_initial_member_is_known_by_its_nonce(void **state)
     set_member(1, 2);
     expect(DISCOVERY_ASK, "");
     assert_int_equal(plan.peer, 1);
-    view.peers[1].status.program_version[0] = '\0';
-    expect(DISCOVERY_WAIT, "run release 0.2.0");
 }
 
 int main(void)

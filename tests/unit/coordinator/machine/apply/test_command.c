@@ -320,28 +320,13 @@ static int apply_unchecked_batch(struct state *state, struct apply_result result
     return err;
 }
 
-static void test_command_out_of_range_from_the_first_release_is_refused(void **unused)
-{
-    (void)unused;
-    struct apply_result results[3];
-    struct state state;
-    state_init(&state);
-    assert_int_equal(apply_unchecked_batch(&state, results, NULL), 0);
-    assert_int_equal(results[1].err, TG_INVALID);
-    assert_string_equal(results[1].msg.text, "the value of default_scale is 7, not in 0..6");
-    assert_non_null(catalog_database(&state.catalog, "a"));
-    assert_non_null(catalog_database(&state.catalog, "b"));
-    state_close(&state);
-}
-
-static void test_command_out_of_range_stops_apply_once_leaders_check(void **unused)
+static void test_command_out_of_range_stops_apply(void **unused)
 {
     (void)unused;
     struct apply_result results[3];
     struct tg_errmsg msg;
     struct state state;
     state_init(&state);
-    state.feature_level = 2;
     assert_int_equal(apply_unchecked_batch(&state, results, &msg), TG_CORRUPT);
     assert_string_equal(msg.text, "could not decode command 2 of 3 (type 115, ALTER_COLUMNS): the "
                                   "value of default_scale is 7, not in 0..6");
@@ -359,8 +344,7 @@ int main(void)
         cmocka_unit_test(test_batch_padding),
         cmocka_unit_test(test_level_follows_fields_in_use),
         cmocka_unit_test(test_undecodable_entry_stops_apply),
-        cmocka_unit_test(test_command_out_of_range_from_the_first_release_is_refused),
-        cmocka_unit_test(test_command_out_of_range_stops_apply_once_leaders_check),
+        cmocka_unit_test(test_command_out_of_range_stops_apply),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

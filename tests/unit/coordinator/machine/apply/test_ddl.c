@@ -50,10 +50,6 @@ static void test_tablets_and_tables_are_limited(void **state)
 {
     struct state_builder *b = *state;
     char name[NAME_BYTES];
-    b->state.feature_level = 1;
-    assert_int_equal(state_tablets_max(&b->state), TABLETS_MAX); /* as 0.1.0 applied its log */
-    assert_int_equal(state_tables_max(&b->state), TABLES_MAX);
-    b->state.feature_level = 2;
     assert_int_equal(state_tablets_max(&b->state), TABLETS_DEFAULT_MAX);
     struct command set = {.type = COMMAND_SET_LIMITS, .limits = {{1, 1, 1, 1, false}, 1024}};
     assert_int_equal(state_builder_apply(b, &set), 0);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rule 15 (names are checked) across snapshots, feature levels and the limit of the history. See
+/* Rule 15 (names are checked) across snapshots and the limit of the history. See
  * also test_names.py. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,9 +15,9 @@
 
 static struct state_builder b;
 
-static void start(uint32_t level)
+static void start(void)
 {
-    state_builder_init_at(&b, level);
+    state_builder_init(&b);
     state_builder_participants(&b, 1, 1);
     for (int i = 0; i < 4; i++) {
         const struct state_builder_table table = {.db = i < 2 ? "d" : "e",
@@ -47,31 +47,28 @@ static int check_name(const char *db, const char *table, uint64_t us)
     return table_check_name(&b.state, state_builder_find(&b, db, table), us, NULL);
 }
 
-static void test_names_are_protected_from_level_3(void **state)
+static void test_names_are_protected(void **state)
 {
     (void)state;
-    for (uint32_t level = 2; level <= 3; level++) {
-        start(level);
-        assert_int_equal(state_builder_begin(&b, 1, "d", "t", "open", false), 0);
-        const struct apply_result open = b.last;
-        assert_int_equal(state_builder_begin(&b, 1, "e", "t", "precommitted", true), 0);
-        assert_int_equal(state_builder_done(&b, b.last.txn, b.last.rowset, 1, 1), 0);
-        assert_int_equal(change(TABLE_SWAP, "d", "t", "s"), 0);
-        assert_int_equal(change(TABLE_RENAME, "e", "t", "old"), 0);
-        state_builder_verify(&b);
-        assert_int_equal(b.state.names.count, level == 3 ? 3 : 0);
-        assert_int_equal(change(TABLE_RENAME, "e", "s", "t"), level == 3 ? TG_REFUSED : 0);
-        assert_int_equal(state_builder_done(&b, open.txn, open.rowset, 1, 1),
-                         level == 3 ? TG_CONFLICT : 0);
-        assert_int_equal(check_name("d", "t", open.time_us), level == 3 ? TG_EXPIRED : 0);
-        state_builder_close(&b);
-    }
+    start();
+    assert_int_equal(state_builder_begin(&b, 1, "d", "t", "open", false), 0);
+    const struct apply_result open = b.last;
+    assert_int_equal(state_builder_begin(&b, 1, "e", "t", "precommitted", true), 0);
+    assert_int_equal(state_builder_done(&b, b.last.txn, b.last.rowset, 1, 1), 0);
+    assert_int_equal(change(TABLE_SWAP, "d", "t", "s"), 0);
+    assert_int_equal(change(TABLE_RENAME, "e", "t", "old"), 0);
+    state_builder_verify(&b);
+    assert_int_equal(b.state.names.count, 3);
+    assert_int_equal(change(TABLE_RENAME, "e", "s", "t"), TG_REFUSED);
+    assert_int_equal(state_builder_done(&b, open.txn, open.rowset, 1, 1), TG_CONFLICT);
+    assert_int_equal(check_name("d", "t", open.time_us), TG_EXPIRED);
+    state_builder_close(&b);
 }
 
 static void test_forgotten_changes_are_not_passed_over(void **state)
 {
     (void)state;
-    start(3);
+    start();
     const uint64_t before = b.state.timestamp_us;
     assert_int_equal(change(TABLE_RENAME, "d", "t", "unused"), 0);
     const uint64_t renamed = b.last.time_us;
@@ -101,7 +98,7 @@ static void test_forgotten_changes_are_not_passed_over(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_names_are_protected_from_level_3),
+        cmocka_unit_test(test_names_are_protected),
         cmocka_unit_test(test_forgotten_changes_are_not_passed_over)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -187,11 +187,7 @@ static void test_unknown_directory_is_refused(void **state)
 static void test_participant_limit(void **state)
 {
     struct state_builder *b = *state;
-    b->state.feature_level = 2;
-    state_builder_participants(b, 1, 64);
-    assert_int_equal(register_node(b, 0, "too early", 0, 10000), TG_LIMIT);
-    b->state.feature_level = 3;
-    state_builder_participants(b, 65, NODES_MAX);
+    state_builder_participants(b, 1, NODES_MAX);
     assert_int_equal(register_node(b, 0, "one too many", 0, 10000), TG_LIMIT);
 }
 

@@ -73,7 +73,8 @@ static void create_table(void)
 
 static int setup(void **state)
 {
-    state_builder_init_at(&b, *state != NULL ? *(uint32_t *)*state : FEATURE_LEVEL_MAX);
+    (void)state;
+    state_builder_init(&b);
     state_builder_participants(&b, 1, 3);
     state_builder_db(&b, "d");
     create_table();
@@ -135,32 +136,6 @@ static void test_load_with_partial_plan_continues_in_new_tablets(void **state)
     assert_int_equal(partition_by_name(&table()->partitions, "p")->bucket_count, 3);
 }
 
-/* A coordinator of level 1 would not set it, and the states would differ. */
-static void test_origin_is_set_only_at_level_2(void **state)
-{
-    const partition_id source = partition_by_name(&table()->partitions, "p")->id;
-
-    (void)state;
-    start_copy();
-    assert_int_equal(finish(copy, STAGED), 0);
-    assert_int_equal(partition_by_name(&table()->partitions, "p")->origin, 0);
-    for (uint32_t i = 0; i < b.state.participants.count; i++) {
-        const struct participant_info *node = &b.state.participants.list[i];
-        struct command upgrade = {
-            .type = COMMAND_PARTICIPANT_REGISTER,
-            .participant = {.message = {.previous_nonce = node->nonce, .new_nonce = b.next_nonce++},
-                            .feature_level = 2}};
-
-        memcpy(upgrade.participant.message.node_uuid, node->uuid, sizeof node->uuid);
-        assert_int_equal(state_builder_apply(&b, &upgrade), 0);
-    }
-    struct command raise = {.type = COMMAND_RAISE_FEATURE_LEVEL,
-                            .feature_level = {2, b.state.coordinators.changes}};
-    assert_int_equal(state_builder_apply(&b, &raise), 0);
-    assert_int_equal(partition_by_name(&table()->partitions, "p")->origin, source);
-    assert_int_equal(partition_by_name(&table()->partitions, "q")->origin, 0);
-}
-
 static void test_copied_tombstones_are_no_deletion(void **state)
 {
     (void)state;
@@ -175,10 +150,27 @@ static void test_copied_tombstones_are_no_deletion(void **state)
     txn_table_find(&b.state.txns, copy.txn)->loads[0].deletes = false;
 }
 
+/* Turns the staged copy into one that a cluster has kept from feature level 2. No command does that,
+ * so the test's log no longer leads to its state. */
+static void set_copy_once(void)
+{
+    rebucket_action(table())->copy.phase = COPY_ONCE;
+}
+
+static int teardown_without_replay(void **state)
+{
+    (void)state;
+    state_builder_restore(&b);
+    state_builder_check(&b.state);
+    state_builder_close(&b);
+    return 0;
+}
+
 static void test_loses_to_a_commit(void **state)
 {
     (void)state;
     start_copy();
+    set_copy_once();
     assert_int_equal(finish(start_load(true, false), SOURCE), 0);
     assert_int_equal(finish(copy, STAGED), TG_CONFLICT);
     assert_rolls_back();
@@ -189,6 +181,7 @@ static void test_loses_to_an_open_load(void **state)
 {
     (void)state;
     start_copy();
+    set_copy_once();
     start_load(false, true);
     struct apply_result load = start_load(true, true);
     assert_int_equal(finish(copy, STAGED), TG_CONFLICT);
@@ -218,6 +211,7 @@ static void test_waits_for_earlier_loads_but_not_forever(void **state)
     (void)state;
     start_load(false, false);
     assert_int_equal(step(), 0);
+    set_copy_once();
     rebucket_offer(&b.state, &(table_id){0}, &order);
     assert_int_equal(order.staged, 0);
     assert_int_equal(step(), TG_STALE);
@@ -248,7 +242,7 @@ static void test_tables_take_turns(void **state)
     }
 }
 
-/* ---- From feature level 3 ---- */
+/* ---- Copies that catch up ---- */
 
 static struct rebucket_order offer(void)
 {
@@ -426,16 +420,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_load_with_partial_plan_continues_in_new_tablets, setup,
                                         teardown),
-        cmocka_unit_test_prestate_setup_teardown(test_origin_is_set_only_at_level_2, setup,
-                                                 teardown, &(uint32_t){1}),
         cmocka_unit_test_setup_teardown(test_copied_tombstones_are_no_deletion, setup, teardown),
-        cmocka_unit_test_prestate_setup_teardown(test_loses_to_a_commit, setup, teardown,
-                                                 &(uint32_t){2}),
-        cmocka_unit_test_prestate_setup_teardown(test_loses_to_an_open_load, setup, teardown,
-                                                 &(uint32_t){2}),
+        cmocka_unit_test_setup_teardown(test_loses_to_a_commit, setup, teardown_without_replay),
+        cmocka_unit_test_setup_teardown(test_loses_to_an_open_load, setup, teardown_without_replay),
         cmocka_unit_test_setup_teardown(test_loses_to_a_conditional_load, setup, teardown),
-        cmocka_unit_test_prestate_setup_teardown(test_waits_for_earlier_loads_but_not_forever,
-                                                 setup, teardown, &(uint32_t){2}),
+        cmocka_unit_test_setup_teardown(test_waits_for_earlier_loads_but_not_forever, setup,
+                                        teardown_without_replay),
         cmocka_unit_test_setup_teardown(test_tables_take_turns, setup, teardown),
         cmocka_unit_test_setup_teardown(test_releases_loads_and_keeps_its_copy, setup, teardown),
         cmocka_unit_test_setup_teardown(test_copy_outlasts_the_participant_of_a_catch_up, setup,

@@ -349,25 +349,22 @@ static void test_table_limit(void **state)
         .db = "d", .table = name, .buckets = 1, .replication = 1};
 
     (void)state;
-    for (uint32_t level = 2; level <= 3; level++) {
-        const int limit = level == 2 ? TABLES_PER_TXN_MAX : 2 * TABLES_PER_TXN_MAX;
+    const int limit = 2 * TABLES_PER_TXN_MAX;
 
-        state_builder_init_at(&b, level);
-        state_builder_participants(&b, 1, 1);
-        assert_int_equal(state_builder_db(&b, "d"), 0);
-        assert_int_equal(state_builder_begin(&b, 0, "d", NULL, "x", false), 0);
-        const txn_id txn = b.last.txn;
-        for (int i = 0; i <= limit; i++) {
-            snprintf(name, sizeof name, "t%d", i);
-            assert_int_equal(state_builder_table(&b, &table), 0);
-            assert_int_equal(state_builder_load_start(&b, 1, txn, "d", name),
-                             i == limit && level == 2 ? TG_LIMIT : 0);
-        }
-        state_builder_verify(&b);
-        assert_int_equal(state_builder_finish(&b, COMMAND_TXN_ABORT, txn), 0);
-        state_builder_verify(&b);
-        state_builder_close(&b);
+    state_builder_init(&b);
+    state_builder_participants(&b, 1, 1);
+    assert_int_equal(state_builder_db(&b, "d"), 0);
+    assert_int_equal(state_builder_begin(&b, 0, "d", NULL, "x", false), 0);
+    const txn_id txn = b.last.txn;
+    for (int i = 0; i <= limit; i++) {
+        snprintf(name, sizeof name, "t%d", i);
+        assert_int_equal(state_builder_table(&b, &table), 0);
+        assert_int_equal(state_builder_load_start(&b, 1, txn, "d", name), 0);
     }
+    state_builder_verify(&b);
+    assert_int_equal(state_builder_finish(&b, COMMAND_TXN_ABORT, txn), 0);
+    state_builder_verify(&b);
+    state_builder_close(&b);
 }
 
 static void test_eviction(void **state)

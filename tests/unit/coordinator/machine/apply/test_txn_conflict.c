@@ -203,10 +203,8 @@ static void test_names_to_overwrite_are_limited(void **state)
     create("t", false);
     txn_id txn = begin_explicit();
     memset(names, ',', sizeof names - 1);
-    b.state.feature_level = 1;
-    for (int i = 0; i < 5; i++, names[0] ^= 1) /* as before feature level 2 */
+    for (int i = 0; i < 4; i++, names[0] ^= 1)
         assert_int_equal(add_empty_load(txn, commit_options), 0);
-    b.state.feature_level = 2;
     assert_int_equal(add_empty_load(txn, commit_options), TG_LIMIT);
     names[0] ^= 1; /* the same as the last */
     assert_int_equal(add_empty_load(txn, commit_options), 0);

@@ -13,6 +13,7 @@
 
 #include "coordinator/leader/archive/timeline_rows.h"
 #include "coordinator/leader/archive/txn_rows.h"
+#include "coordinator/machine/apply/batch.h"
 #include "tests/lib/golden.h"
 #include "tests/lib/memory_archive.h"
 #include "tests/lib/state_builder.h"
@@ -51,7 +52,7 @@ static void run_transactions(struct state_builder *b)
     fence.load_failed.key = (struct request_key){1, state_builder_epoch(b, 1), 4711};
     assert_int_equal(state_builder_apply(b, &fence), 0);
     assert_int_equal(state_builder_name(b, COMMAND_TRUNCATE_TABLE, "d", "t", false, false), 0);
-    assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "u", false, false), 0);
+    assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "u", false, true), 0);
     assert_int_equal(state_builder_name(b, COMMAND_DROP_DB, "e", NULL, false, false), 0);
     state_builder_elapse(b, UINT64_C(13) * 3600 * 1000);
     assert_int_equal(state_builder_evict(b, first), 0);
@@ -211,7 +212,7 @@ static void run_retention(struct state_builder *b)
 
 static void run_scenario(struct state_builder *b)
 {
-    state_builder_init_at(b, 1);
+    state_builder_init_at(b, 3);
     run_transactions(b);
     run_repair(b);
     run_statements(b);
@@ -243,7 +244,7 @@ static void test_golden_log(void **unused)
                               .limits.limits = {7, 5, 1 << 20, 43200000, false}};
     assert_int_equal(state_builder_apply(&b, &command), 0);
     assert_int_equal(b.state.limits.running_txns_per_db_max, 7);
-    check_log(&b, "commands-v1.bin");
+    check_log(&b, "commands-v1-level3-core.bin");
     state_builder_close(&b);
 }
 
@@ -268,7 +269,7 @@ static void test_golden_snapshot(void **unused)
     (void)unused;
     struct state_builder b;
     run_scenario(&b);
-    check_snapshot(&b, "snapshot-v9.bin");
+    check_snapshot(&b, "snapshot-v9-level3-core.bin");
     state_builder_close(&b);
 }
 
@@ -291,7 +292,7 @@ static void run_zones_and_users(struct state_builder *b)
                          .public_https = true,
                          .thrift = "b:4",
                          .zone = "east",
-                         .feature_level = 1}},
+                         .feature_level = 3}},
         {.type = COMMAND_RAISE_FEATURE_LEVEL, .feature_level.level = 1},
         {.type = COMMAND_USER_CHANGE,
          .user = "root",
@@ -389,7 +390,7 @@ static void test_golden_features(void **unused)
 {
     (void)unused;
     struct state_builder b;
-    state_builder_init_at(&b, 1);
+    state_builder_init_at(&b, 3);
     run_zones_and_users(&b);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 1};
@@ -397,8 +398,8 @@ static void test_golden_features(void **unused)
     table_id id = b.last.table;
     run_table_changes(&b, id);
     run_load_jobs(&b, id);
-    check_log(&b, "commands-v1-features.bin");
-    check_snapshot(&b, "snapshot-v9-features.bin");
+    check_log(&b, "commands-v1-level3-features.bin");
+    check_snapshot(&b, "snapshot-v9-level3-features.bin");
     state_builder_close(&b);
 }
 
@@ -734,12 +735,12 @@ static void run_export(struct state_builder *b)
                                                          .bytes_rewritten = 6}}});
 }
 
-/* Every command, command field and snapshot field of feature level 2. */
+/* Every command, command field and snapshot field that feature level 2 added. */
 static void test_golden_level_2(void **unused)
 {
     (void)unused;
     struct state_builder b;
-    state_builder_init_at(&b, 2);
+    state_builder_init_at(&b, 3);
     assert_string_equal(b.state.time_zone, "UTC");
     apply(&b, &(struct command){
                   .type = COMMAND_SET_TIME_ZONE,
@@ -750,7 +751,7 @@ static void test_golden_level_2(void **unused)
                                                             .node_uuid = "n",
                                                             .http = "a:1",
                                                             .rpc = "a:2"},
-                                                .feature_level = 2}});
+                                                .feature_level = 3}});
     assert_int_equal(state_builder_db(&b, "d"), 0);
     const table_id table = create_numbered_table(&b);
     run_supplied_keys(&b);
@@ -776,8 +777,8 @@ static void test_golden_level_2(void **unused)
     apply(&b, &(struct command){.type = COMMAND_ARCHIVE_EXPIRE, .archive_expire.keep_ms = 1});
     run_load_lease(&b); /* last, because most commands end leases */
     assert_int_equal(b.state.load_leases.count, 1);
-    check_log(&b, "commands-v1-level2.bin");
-    check_snapshot(&b, "snapshot-v9-level2.bin");
+    check_log(&b, "commands-v1-level3-tables.bin");
+    check_snapshot(&b, "snapshot-v9-level3-tables.bin");
     state_builder_close(&b);
 }
 
@@ -848,7 +849,7 @@ static void test_golden_archive_rows(void **unused)
     (void)unused;
     static uint8_t bytes[GOLDEN_BYTES_MAX];
     struct state_builder b;
-    state_builder_init_at(&b, 1);
+    state_builder_init_at(&b, 3);
     state_builder_participants(&b, 1, 3);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
@@ -901,7 +902,7 @@ static void test_golden_packed_archive_rows(void **unused)
     const struct txn *txns[TXNS];
     struct buf rows = BUF_INIT, fresh = BUF_INIT, golden = BUF_INIT;
     struct state_builder b;
-    state_builder_init_at(&b, 1);
+    state_builder_init_at(&b, 3);
     state_builder_participants(&b, 1, 3);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
@@ -924,6 +925,57 @@ static void test_golden_packed_archive_rows(void **unused)
     state_builder_close(&b);
 }
 
+/* Logs of these levels are no longer applied, but their commands still decode. */
+static void test_commands_of_earlier_levels(void **unused)
+{
+    static const char *const files[] = {"commands-v1.bin", "commands-v1-features.bin",
+                                        "commands-v1-level2.bin"};
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
+
+    (void)unused;
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        const struct slice stored = golden_read(files[i], NULL, bytes);
+        struct cursor log, batch;
+
+        for (cursor_init(&log, stored.data, stored.len); cursor_left(&log) > 0;) {
+            const struct slice entry = cursor_bytes(&log, cursor_u64le(&log));
+            struct batch_header header;
+            struct command command;
+
+            cursor_init(&batch, entry.data, entry.len);
+            assert_int_equal(batch_decode_header(&batch, &header), 0);
+            for (uint32_t n = 0; n < header.count; n++) {
+                assert_int_equal(command_decode(&batch, &command), 0);
+                command_close(&command);
+            }
+            assert_int_equal(batch_decode_end(&batch), 0);
+        }
+    }
+}
+
+/* An upgraded cluster keeps the tables, jobs and transactions that it stored at these levels. */
+static void test_records_of_earlier_levels(void **unused)
+{
+    static const char *const files[] = {"snapshot-v9.bin", "snapshot-v9-features.bin",
+                                        "snapshot-v9-level2.bin"};
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
+
+    (void)unused;
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        const struct slice stored = golden_read(files[i], NULL, bytes);
+        struct buf again = BUF_INIT;
+        struct state state;
+
+        state_init(&state);
+        assert_int_equal(state_decode(&state, stored, NULL), 0);
+        state_builder_check(&state);
+        state_encode(&state, &again);
+        assert_true(slice_equal(stored, buf_slice(&again)));
+        buf_close(&again);
+        state_close(&state);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -934,6 +986,8 @@ int main(void)
         cmocka_unit_test(test_golden_archive_rows),
         cmocka_unit_test(test_golden_level_2),
         cmocka_unit_test(test_golden_packed_archive_rows),
+        cmocka_unit_test(test_commands_of_earlier_levels),
+        cmocka_unit_test(test_records_of_earlier_levels),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

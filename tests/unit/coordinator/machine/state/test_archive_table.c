@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The archive table in the replay of feature level 1; test_replication.c has the later levels. */
+/* The archive table; test_replication.c tests its replication. */
 #include "coordinator/machine/state/archive_table.h"
 
 #include <setjmp.h>
@@ -18,61 +18,12 @@ static void build(struct state_builder *b, uint32_t replicas)
     struct command create = {.type = COMMAND_ARCHIVE_CREATE,
                              .archive_create = {.count = replicas, .nodes = {1, 2, 3}}};
 
-    state_builder_init_at(b, 1);
+    state_builder_init(b);
     assert_int_equal(state_builder_apply(b, &create), TG_REFUSED);
     state_builder_participants(b, 1, 3);
     assert_int_equal(state_builder_apply(b, &create), 0);
     assert_int_equal(state_builder_apply(b, &create), 0);
     assert_true(b->last.repeated);
-}
-
-static void step(struct state_builder *b, struct command command, unsigned replication)
-{
-    assert_int_equal(state_builder_apply(b, &command), 0);
-    state_builder_verify(b);
-    assert_int_equal(archive_table(&b->state)->replication, replication);
-}
-
-static struct command move(const struct state_builder *b, enum command_type type, node_id node)
-{
-    const struct table *table = archive_table(&b->state);
-
-    return (struct command){.type = type,
-                            .move = {table->tablets[0]->id, node, table->placement_epoch}};
-}
-
-static struct command repair(const struct state_builder *b, enum command_type type, node_id node)
-{
-    return state_builder_replica_command(type, archive_table(&b->state)->tablets[0], node, 0);
-}
-
-static void test_replication_rises_after_the_clone(void **unused)
-{
-    struct state_builder b;
-
-    (void)unused;
-    build(&b, 1);
-    for (node_id node = 2; node <= 3; node++) {
-        step(&b, move(&b, COMMAND_REPLICA_ADD, node), node - 1);
-        step(&b, repair(&b, COMMAND_REPLICA_CATCH_UP, node), node - 1);
-        step(&b, repair(&b, COMMAND_REPLICA_VERIFY, node), node);
-    }
-    state_builder_close(&b);
-}
-
-static void test_replication_falls_one_replica_at_a_time(void **unused)
-{
-    struct state_builder b;
-
-    (void)unused;
-    build(&b, 3);
-    for (node_id node = 1; node <= 2; node++)
-        step(&b,
-             (struct command){.type = COMMAND_NODE_DRAIN, .node = {.node = node, .drain = true}},
-             2);
-    step(&b, move(&b, COMMAND_REPLICA_REMOVE, 1), 1);
-    step(&b, (struct command){.type = COMMAND_NODE_DRAIN, .node.node = 2}, 2);
-    state_builder_close(&b);
 }
 
 static void test_only_system_loads_are_admitted(void **unused)
@@ -109,26 +60,15 @@ static void lose(struct state_builder *b, bool by_drop)
     assert_int_equal(b->state.txns.evicted_labels.losses, 1);
 }
 
-static void test_losses_are_dated_from_level_3(void **unused)
+static void test_losses_are_dated(void **unused)
 {
-    const struct command raise = {.type = COMMAND_RAISE_FEATURE_LEVEL, .feature_level.level = 3};
-
     (void)unused;
-    for (unsigned i = 0; i < 4; i++) {
-        const bool by_drop = i % 2, before_level_3 = i / 2;
+    for (int by_drop = 0; by_drop < 2; by_drop++) {
         struct state_builder b;
 
         build(&b, 1);
-        if (before_level_3)
-            lose(&b, by_drop);
         assert_int_equal(b.state.txns.evicted_labels.lost_us, 0);
-        for (uint32_t node = 0; node < 3; node++)
-            b.state.participants.list[node].feature_level = 3;
-        assert_int_equal(state_builder_apply(&b, &raise), 0);
-        if (!before_level_3) {
-            assert_int_equal(b.state.txns.evicted_labels.lost_us, 0);
-            lose(&b, by_drop);
-        }
+        lose(&b, by_drop);
         const uint64_t lost_us = b.state.timestamp_us;
         state_builder_elapse(&b, 1000);
         state_builder_restore(&b);
@@ -140,10 +80,8 @@ static void test_losses_are_dated_from_level_3(void **unused)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_replication_rises_after_the_clone),
-        cmocka_unit_test(test_replication_falls_one_replica_at_a_time),
         cmocka_unit_test(test_only_system_loads_are_admitted),
-        cmocka_unit_test(test_losses_are_dated_from_level_3),
+        cmocka_unit_test(test_losses_are_dated),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

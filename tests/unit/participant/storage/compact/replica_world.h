@@ -387,7 +387,6 @@ static inline struct merge_plan merge_by(struct replica *r, struct merge_policy 
 {
     struct compaction work = begin_work(r);
 
-    policy.may_prune = true;
     policy.merge_runs = r->options.merge_runs;
     policy.history_rows = r->options.history_rows;
     struct merge_plan plan = merge_plan_next(work.state.manifest, &policy);

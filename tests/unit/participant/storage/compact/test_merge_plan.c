@@ -131,7 +131,7 @@ static void test_expired_runs_skip_a_tier(void **state)
     assert_int_equal(merge_plan_next(&manifest, &policy).count, 16);
 }
 
-static void test_pruning_needs_its_feature_level(void **state)
+static void test_runs_too_large_to_merge_are_pruned(void **state)
 {
     struct run runs[] = {run_of(1, 1, true, 20 * WORK_ROWS_MAX, 0),
                          run_of(2, 2, false, 20 * WORK_ROWS_MAX, 0)};
@@ -140,8 +140,6 @@ static void test_pruning_needs_its_feature_level(void **state)
     struct merge_policy policy = {.merge_runs = 4};
 
     (void)state;
-    assert_int_equal(merge_plan_next(&manifest, &policy).count, 0);
-    policy.may_prune = true;
     assert_int_equal(merge_plan_next(&manifest, &policy).later_count, 1);
 }
 
@@ -157,7 +155,7 @@ static void test_bulk_version_of_any_size_is_freed(void **state)
                                       .run_count = 3,
                                       .spans = &span,
                                       .span_count = 1};
-    struct merge_policy policy = {.merge_runs = 4, .may_prune = true};
+    struct merge_policy policy = {.merge_runs = 4};
     struct merge_plan plan = merge_plan_next(&manifest, &policy);
 
     (void)state;
@@ -173,7 +171,7 @@ int main(void)
         cmocka_unit_test(test_runs_grow_logarithmically),
         cmocka_unit_test(test_backlog_is_what_merges_can_reduce),
         cmocka_unit_test(test_expired_runs_skip_a_tier),
-        cmocka_unit_test(test_pruning_needs_its_feature_level),
+        cmocka_unit_test(test_runs_too_large_to_merge_are_pruned),
         cmocka_unit_test(test_bulk_version_of_any_size_is_freed),
         cmocka_unit_test(test_runs_at_the_work_limit_are_cleaned),
         cmocka_unit_test(test_little_garbage_waits_for_a_request),
