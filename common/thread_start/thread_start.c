@@ -68,8 +68,9 @@ int pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*
     return create_thread(thread, attributes, run, NULL, data);
 }
 
-/* In glibc, a C11 thread is a POSIX thread whose result is an int. */
-int thrd_create(thrd_t *thread, thrd_start_t run, void *data)
+/* In glibc, a C11 thread is a POSIX thread whose result is an int. The definition is weak because the
+ * pinned librdkafka has its own, which calls pthread_create. */
+__attribute__((weak)) int thrd_create(thrd_t *thread, thrd_start_t run, void *data)
 {
     return create_thread(thread, NULL, NULL, run, data) == 0 ? thrd_success : thrd_error;
 }
