@@ -5,6 +5,7 @@
  *
  * The invariant: a column that a rule covers stays covered until --as-is names it. The rules are saved
  * with every commit of the mirror, so after a crash they are at least as recent as any stored row.
+ * A user may drop or restore the position table, so the comment on the publication has a copy of them.
  *
  * The rules are a JSON array in the session's setting tidegate.column_rules, and each query here
  * computes the next array. SQL_COLUMN_RULES in source.h describes the fields. */
@@ -29,6 +30,19 @@ static const char RELATIONS[] =
     "given AS (SELECT unnest(string_to_array(current_setting('tidegate.given'), ',')) AS item) ";
 
 /* The following queries return `flag`, `entry`, and the fields that they change, for update_rules(). */
+
+/* Adds the copy in tidegate.copied_rules. Either side may have been restored to an earlier state, so a
+ * column is covered if either covers it. */
+static const char MERGE_COPY[] =
+    "SELECT flag, entry, c.source, c.exempt, "
+    "  ARRAY(SELECT DISTINCT unnest(c.covered || r.covered)) AS covered, "
+    "  ARRAY(SELECT DISTINCT unnest(c.suspects || r.suspects)) AS suspects, "
+    "  ARRAY(SELECT DISTINCT unnest(c.present || r.present)) AS present, "
+    "  ARRAY(SELECT DISTINCT unnest(c.table_names || r.table_names)) AS table_names, "
+    "  ARRAY(SELECT DISTINCT unnest(c.column_names || r.column_names)) AS column_names "
+    "FROM jsonb_to_recordset(current_setting('tidegate.copied_rules')::jsonb) c " SQL_RULE_FIELDS
+    "LEFT JOIN rule r USING (flag, entry) "
+    "WHERE r.source IS NULL OR r.source = c.source";
 
 /* Ids mean nothing in another source, where the columns must be found by their last names. */
 static const char CHANGE_SOURCE[] =
@@ -286,6 +300,19 @@ static int refuse_unresolved(struct mirror *m)
                    m->target.db, flag, flag, names);
 }
 
+/* Sets tidegate.copied_rules to the rules that position_stamp() has written, if there are any. */
+static int read_copy(struct mirror *m, bool *has_copy)
+{
+    const int err = source_query(
+        &m->catalog, "SELECT set_config('tidegate.copied_rules', "
+                     "  substring(obj_description(oid, 'pg_publication'), '[[].*'), false) <> '' "
+                     "FROM pg_publication WHERE pubname = current_setting('tidegate.slot') "
+                     "  AND " SQL_STAMP " IS NOT NULL");
+
+    *has_copy = err == 0 && source_bool(&m->catalog, 0);
+    return err;
+}
+
 int column_rules_start(struct mirror *m, const struct column_flags *flags)
 {
     const char *saved = m->settings[SETTING_COLUMN_RULES];
@@ -293,11 +320,15 @@ int column_rules_start(struct mirror *m, const struct column_flags *flags)
     const bool has_lists =
         m->settings[SETTING_AS_TEXT][0] != '\0' || m->settings[SETTING_AS_NULL][0] != '\0';
     const bool has_flags = flags->as_text != NULL || flags->as_null != NULL || flags->as_is != NULL;
+    bool has_copy = false;
     int err = source_set(&m->catalog, source_setting_names[SETTING_COLUMN_RULES], saved);
 
-    if (err != 0 || !(has_rules || has_lists || has_flags))
+    if (err != 0 || (err = read_copy(m, &has_copy)) != 0 ||
+        !(has_rules || has_copy || has_lists || has_flags))
         return err;
     if (!has_rules && has_lists && (err = convert_lists(m)) != 0)
+        return err;
+    if (has_copy && (err = update_rules(m, MERGE_COPY)) != 0)
         return err;
     if ((err = update_rules(m, CHANGE_SOURCE)) != 0 || (err = update_rules(m, RESOLVE)) != 0 ||
         (err = release_columns(m, flags->as_is)) != 0 || (err = refuse_unresolved(m)) != 0 ||

@@ -14,8 +14,9 @@ struct column_flags {
     const char *as_text, *as_null, *as_is;
 };
 
-/* Applies the flags to the rules that position_read() has found. Only `as_is` takes a column out of
- * a rule. Refuses a new entry that matches nothing, and a new source that lacks a rule's column. */
+/* Applies the flags to the rules that position_read() has found, merged with the source's copy.
+ * Only `as_is` takes a column out of a rule. Refuses a new entry that matches nothing,
+ * and a new source that lacks a rule's column. */
 int column_rules_start(struct mirror *m, const struct column_flags *flags);
 /* Brings the rules up to date with the source's catalog. */
 int column_rules_follow(struct mirror *m, bool *has_changed);

@@ -119,8 +119,7 @@ static int check_slot_is_ours(const struct command *command, struct mirror *m)
     const int err = source_query(
         &m->catalog,
         "SELECT slot_name IS NOT NULL AND database IS DISTINCT FROM current_database(), "
-        "  coalesce(slot_name, pubname) IS NOT NULL AND "
-        "    concat(obj_description(oid, 'pg_publication')) !~ '^" OWN_COMMENT "[0-9]+$' "
+        "  coalesce(slot_name, pubname) IS NOT NULL AND " SQL_STAMP " IS NULL "
         "FROM (SELECT) one LEFT JOIN pg_replication_slots ON slot_name = '%s' "
         "  LEFT JOIN pg_publication ON pubname = '%s'",
         slot, slot);
@@ -210,9 +209,8 @@ static int prepare_slot(struct command *command, struct mirror *m)
         err = source_query(catalog,
                            "SELECT wal_status <> 'lost' AND confirmed_flush_lsn <= '" LSN_FORMAT
                            "', pubname IS NOT NULL, "
-                           "current_setting('max_slot_wal_keep_size') = '-1', "
-                           "substring(obj_description(oid, 'pg_publication'), '^" OWN_COMMENT
-                           "([0-9]+)$') FROM (SELECT) one "
+                           "current_setting('max_slot_wal_keep_size') = '-1', " SQL_STAMP
+                           " FROM (SELECT) one "
                            "LEFT JOIN pg_replication_slots ON slot_name = '%s' LEFT JOIN "
                            "pg_publication ON pubname = '%s'",
                            LSN_PARTS(m->lsn), slot, slot);
@@ -236,7 +234,10 @@ static int prepare_slot(struct command *command, struct mirror *m)
                           "the slot was lost, or the source was restored");
         m->lsn = m->stamp = 0;
     }
-    if ((err = position_commit(m)) != 0)
+    /* The commit comes first, since a new stamp would hide that the source was restored. */
+    const bool has_rules = m->settings[SETTING_COLUMN_RULES][0] != '\0';
+    if ((err = position_commit(m)) != 0 ||
+        (is_published && has_rules && (err = position_stamp(m)) != 0))
         return err;
     command->has_started = command->has_written = true;
     command->columns.as_is = NULL; /* saved; by the next attempt its names may mean other columns */

@@ -86,9 +86,8 @@ struct mirror {
 
     char catalog_hash[48];
     uint64_t catalog_lsn; /* after all DDL that it has seen; 0 until it is needed */
-    bool
-        has_new_rules; /* for columns, so the tables must be compared even if the hash is the same */
-    bool is_reconciling; /* so new tables may be missing */
+    bool has_new_rules;   /* for columns; the tables must be compared again */
+    bool is_reconciling;  /* so new tables may be missing */
     uint64_t saved_ms, reported_ms;
     bool has_progressed;
     FILE *spill;
@@ -126,7 +125,8 @@ int position_take(struct mirror *m);
 /* Lists Tidegate's tables once the last commit is visible. TG_CONFLICT if there is another writer. */
 int position_refresh(struct mirror *m);
 /* Writes a higher stamp to the source, which the next commit saves. Call it before committing what was
- * learned outside the stream: a source that is restored to an earlier time then has too low a stamp. */
+ * learned outside the stream: a source that is restored to an earlier time then has too low a stamp.
+ * Also writes the source's copy of the column rules. */
 int position_stamp(struct mirror *m);
 /* Opens a transaction unless there is one. */
 int position_begin(struct mirror *m);

@@ -214,10 +214,16 @@ int position_refresh(struct mirror *m)
 int position_stamp(struct mirror *m)
 {
     m->stamp = MAX(m->stamp + 1, m->position.changed_us);
+    const int err = source_query(&m->catalog,
+                                 "SELECT quote_literal('" OWN_COMMENT "%" PRIu64 "' || "
+                                 "current_setting('tidegate.column_rules'))",
+                                 m->stamp);
+    if (err != 0)
+        return err;
     return source_query(&m->catalog,
                         "SET LOCAL synchronous_commit = local; "
-                        "COMMENT ON PUBLICATION \"%s\" IS '" OWN_COMMENT "%" PRIu64 "'",
-                        m->settings[SETTING_SLOT], m->stamp);
+                        "COMMENT ON PUBLICATION \"%s\" IS %s",
+                        m->settings[SETTING_SLOT], source_text(&m->catalog, 0));
 }
 
 int position_begin(struct mirror *m)

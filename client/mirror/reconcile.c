@@ -315,6 +315,8 @@ static int compare_source(struct mirror *m)
     m->is_reconciling = true;
     if (err == 0)
         err = publish(m, list);
+    if (err == 0 && have_rules_changed)
+        err = position_stamp(m);
     for (int i = 0; err == 0 && i < PQntuples(list); i++)
         if ((table = position_find(m, listed_oid(list, i))) != NULL)
             table->is_listed = true;

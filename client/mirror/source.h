@@ -12,8 +12,11 @@
 #define LSN_FORMAT     "%X/%X"
 #define LSN_PARTS(lsn) (unsigned)((lsn) >> 32), (unsigned)(lsn)
 
-/* Starts the comment on a publication that a mirror has created. The stamp follows. */
+/* Starts the comment on a publication that a mirror has created. The stamp follows, and then any column
+ * rules. SQL_STAMP is the stamp of a row of pg_publication, or NULL if the publication is not a mirror's. */
 #define OWN_COMMENT "tidegate mirror "
+#define SQL_STAMP \
+    "substring(obj_description(oid, 'pg_publication'), '^" OWN_COMMENT "([0-9]+)(?:$|[[])')"
 
 /* What the position table remembers of the flags. Queries see the settings as tidegate.NAME. */
 enum {
@@ -53,11 +56,12 @@ extern const char *const source_setting_names[SETTING_COUNT];
  *                 column, and that of a column whose type contains a row with a covered column
  *   exempt        the ids that --as-is has taken out of `covered` and `suspects`
  *   unresolved    names that must match a column before the mirror starts */
-#define SQL_COLUMN_RULES                                                                           \
-    "SELECT * FROM jsonb_to_recordset(nullif(current_setting('tidegate.column_rules'), "           \
-    "'')::jsonb) "                                                                                 \
-    "AS (flag text, entry text, source text, covered int8[], present text[], table_names text[], " \
+#define SQL_RULE_FIELDS                                                                         \
+    "(flag text, entry text, source text, covered int8[], present text[], table_names text[], " \
     "  column_names text[], suspects int8[], exempt int8[], unresolved text[]) "
+#define SQL_COLUMN_RULES                 \
+    "SELECT * FROM jsonb_to_recordset( " \
+    "  nullif(current_setting('tidegate.column_rules'), '')::jsonb) AS " SQL_RULE_FIELDS
 
 struct source {
     PGconn *conn;

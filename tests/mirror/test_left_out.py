@@ -193,6 +193,25 @@ def test_running_mirror_keeps_what_another_has_added(m):
     assert_no_secret(m)
 
 
+def test_database_is_dropped_while_the_mirror_is_stopped(m):
+    m.source(USERS)
+    catch_up(m, *FLAG)
+    m.source(r"""ALTER TABLE users RENAME ssn TO "it's \ 100%s" """)
+    for _ in "before the mirror has seen the name", "afterwards":
+        m.cluster.sql(f"DROP DATABASE {m.db} FORCE")
+        assert "copied table users" in catch_up(m)
+
+
+def test_position_table_returns_to_an_earlier_state(m):
+    m.source(USERS, "UPDATE users SET ssn = NULL")
+    catch_up(m, "--as-null", "users.note")
+    m.target("CREATE SAVEPOINT early ON _mirror")
+    catch_up(m, *FLAG)
+    m.source("UPDATE users SET ssn = 'SECRET'")
+    m.target("RESTORE TABLE _mirror TO SAVEPOINT early")
+    assert "columns left out: users.note,users.ssn" in catch_up(m)
+
+
 def test_column_joins_the_key(m):
     m.source(USERS)
     catch_up(m, *FLAG)
@@ -299,6 +318,7 @@ def remember_as_release_3(m, as_null):
     [[text]] = m.target("SELECT definition FROM _mirror WHERE oid = 0")
     settings = json.loads(text) | {"as_null": as_null}
     settings.pop("column_rules", None)
+    m.source(f"COMMENT ON PUBLICATION {m.slot} IS 'tidegate mirror {settings['stamp']}'")
     m.target(f"UPDATE _mirror SET definition = '{json.dumps(settings)}' WHERE oid = 0")
 
 
