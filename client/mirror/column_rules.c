@@ -359,12 +359,17 @@ int column_rules_follow(struct mirror *m, bool *has_changed)
 int column_rules_add_partition(struct mirror *m, uint32_t table, uint32_t partition)
 {
     char changes[256];
+    const struct mirror_table *known = position_find(m, table);
 
+    /* The rules have only the name of a table that has been dropped since. */
     snprintf(changes, sizeof changes,
              "SELECT flag, entry, covered || (%u::int8 << 16) AS covered FROM rule "
-             "WHERE %u IN (SELECT unnest(covered) >> 16)",
+             "WHERE %u IN (SELECT unnest(covered) >> 16) "
+             "  OR current_setting('tidegate.parent') = ANY (table_names)",
              partition, table);
-    const int err = update_rules(m, changes);
+    int err = source_set(&m->catalog, "parent", known != NULL ? known->name : "");
+    if (err == 0)
+        err = update_rules(m, changes);
     m->has_new_rules = true;
     return err != 0 ? err : keep_rules(m);
 }

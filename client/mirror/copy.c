@@ -21,8 +21,7 @@ static int skip_to(struct mirror *m, uint64_t lsn)
     bool needs_partitions = false;
 
     FOR_EACH_TABLE (table, m)
-        if (table->definition != NULL)
-            needs_partitions |= table->definition->is_partitioned && table->definition->has_nulled;
+        needs_partitions |= mirror_table_needs_backlog(table);
     int err = needs_partitions ? stream_follow(m, lsn) : 0;
     if ((err != 0 && err != TG_STALE) || (err = reconcile_tables(m)) != 0)
         return err;

@@ -105,6 +105,14 @@ static inline bool mirror_table_follows(const struct mirror_table *table)
     return table->state == TABLE_CURRENT || table->state == TABLE_ALTERING;
 }
 
+/* Whether the stream may name former partitions of the table that have a left-out column. */
+static inline bool mirror_table_needs_backlog(const struct mirror_table *table)
+{
+    const struct definition *d = table->definition;
+
+    return d != NULL && d->is_partitioned && d->has_nulled;
+}
+
 /* The advisory locks in the source. The running mirror has the first. A brief one takes the second
  * to ask for it. */
 #define LOCK_RUNNING "hashtext(current_setting('tidegate.slot')), 1"

@@ -126,12 +126,15 @@ static bool awaits_name(const struct mirror *m, const struct mirror_table *table
            find_leaving(m, owner->next_name) == NULL;
 }
 
-/* If no table follows the stream, the backlog is skipped. */
+/* Whether the table can be renamed or dropped now. */
 static bool may_leave(const struct mirror *m, const struct mirror_table *table)
 {
-    return table->is_leaving &&
-           (m->lsn >= table->altered_lsn || table->state == TABLE_SKIPPED ||
-            position_count(m, TABLE_CURRENT) + position_count(m, TABLE_ALTERING) == 0) &&
+    if (!table->is_leaving)
+        return false;
+    const bool skips_backlog =
+        !mirror_table_needs_backlog(table) &&
+        position_count(m, TABLE_CURRENT) + position_count(m, TABLE_ALTERING) == 0;
+    return (m->lsn >= table->altered_lsn || table->state == TABLE_SKIPPED || skips_backlog) &&
            !awaits_name(m, table);
 }
 

@@ -125,10 +125,11 @@ def test_column_stays_out(m, change, is_running):
     assert_no_secret(m)
 
 
-def test_brief_partition_of_a_table_that_awaits_a_copy(m):
+@pytest.mark.parametrize("dropped", ["part", "users"])
+def test_brief_partition_of_a_table_that_no_longer_follows(m, dropped):
     m.source(PARTITIONED)
     catch_up(m, *FLAG)
-    m.source(CHANGES["brief_partition"][1], "DROP TABLE part")
+    m.source(CHANGES["brief_partition"][1], f"DROP TABLE {dropped}")
     catch_up(m)
     assert m.target("SELECT * FROM brief") == [[200, "plain", None]]
 
