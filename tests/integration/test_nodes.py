@@ -444,7 +444,7 @@ def test_new_partitions_after_one_of_three_is_dropped(cluster):
     c.load_ok("t", "2027-01-01\n")
     first, second, third = (by_id(c)[node] for node in (1, 2, 3))
     third.kill()
-    c.wait_online(2)
+    wait_until("it counts as dead", lambda: not nodes(c)[0][3]["alive"])
     admin(c, "drop", 3)
 
     c.load_ok("t", "2027-01-02\n")
@@ -460,6 +460,22 @@ def test_new_partitions_after_one_of_three_is_dropped(cluster):
     first.kill()
     second.kill()
     assert len(c.scan("t", node=added.http)) == 3
+
+
+@pytest.mark.long
+def test_held_level_places_partitions_on_all_replicas(cluster):
+    """The previous release refuses this command, so accepting it would make the states differ."""
+    c = cluster(1, 3, coordinator=["hold_feature_level=true"])
+    c.wait_online(3)
+    c.sql("CREATE DATABASE d")
+    c.sql(
+        "CREATE TABLE d.t (k INT NOT NULL) DUPLICATE KEY(k)"
+        " PARTITION BY LIST(k) (PARTITION p VALUES IN (1)) DISTRIBUTED BY HASH(k) BUCKETS 1"
+    )
+    by_id(c)[3].kill()
+    wait_until("it counts as dead", lambda: not nodes(c)[0][3]["alive"])
+    admin(c, "drop", 3)
+    assert "enough backend" in c.sql("ALTER TABLE d.t ADD PARTITION q VALUES IN (2)", fails=True)
 
 
 @pytest.mark.long
