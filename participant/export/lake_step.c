@@ -101,7 +101,8 @@ static int decide_kept(const struct lake_work *w, struct iceberg_partition *p)
         return tg_fail(step->msg, TG_STALE, "a dropped partition is no longer known");
     const struct partition *gone = find_dropped(changes, p->origin);
 
-    /* An export at feature level 2 saved no files. The last exported rows then stand for those of the drop. */
+    /* An export at feature level 2 saved no files. The last exported rows then stand for those of
+     * the drop. */
     p->kept = gone != NULL || (p->ranges.len > 0 && !is_saved(&step->location->state, p->origin));
     if (gone == NULL)
         return 0;

@@ -84,7 +84,8 @@ static void trim(struct number *n, int scale)
             set_scale(n, n->scale - digits, trunc);
 }
 
-/* Also brings both to one scale. */
+/* Compares a with b, and returns EXPR_LESS, EXPR_EQUAL or EXPR_GREATER. Rescales both to the larger
+ * scale. */
 static int align(struct number *a, struct number *b)
 {
     set_scale(a, MAX(a->scale, b->scale), trunc);

@@ -247,7 +247,7 @@ static int record_done(struct state *state, struct txn *txn,
     struct table *table = catalog_table_by_id(&state->catalog, load->table);
     struct txn_load before = *load;
     load->state = LOAD_DONE;
-    load->deletes |= command->deletes; /* already set if it began before level 3 */
+    load->deletes |= command->deletes; /* already set if the load began before level 3 */
     load->lookup_version = command->lookup_version;
     load->job = load->deletes || load->lookup_version != 0 ? command->batch.job : 0;
     load->rows = message->rows;

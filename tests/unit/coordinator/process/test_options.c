@@ -61,7 +61,6 @@ static void test_invalid_coordinator_list(void **state)
     assert_rejected("h,0.0.0.0", "wildcard");
     assert_rejected(",", "no address");
     assert_rejected("a,b,c,d,e,f,g,h,i,j", "limit 9");
-    assert_rejected("a,b,c,d,e,f,g,h,i,j", "limit 9");
 }
 
 static void test_empty_password_needs_loopback(void **state)

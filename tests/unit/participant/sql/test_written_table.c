@@ -12,12 +12,11 @@
 #include "sql/expr/sql_parse.h"
 
 /* The body of a statement is its key and its value, a byte each. */
-static bool add(struct written_table *table, char form, uint8_t key, uint8_t value, version_t since)
+static bool add(struct written_table *table, char form, uint8_t key, uint8_t value)
 {
     struct sql_context ctx = {0};
     struct row_buffer keys = {0};
-    struct load_options options = {
-        .commit_options.condition = {.since = since, .has_since = since != 0}};
+    struct load_options options = {0};
     const uint8_t body[] = {key, value};
 
     row_buffer_add_column(&ctx, &keys, (struct column_type){.kind = TYPE_TINYINT});
@@ -60,9 +59,9 @@ static void test_the_last_write_of_a_key_wins(void **state)
             const uint8_t key = (uint8_t)random_below(&random.source, 2 + round);
             const char form = (char)('a' + random_below(&random.source, 3));
 
-            if (!add(&table, form, key, value, 0)) {
+            if (!add(&table, form, key, value)) {
                 load(&table, stored);
-                assert_true(add(&table, form, key, value, 0));
+                assert_true(add(&table, form, key, value));
             }
             expected[key] = value;
         }
@@ -83,9 +82,9 @@ static void test_a_refused_statement_leaves_no_rows(void **state)
     uint8_t stored[128] = {0};
 
     (void)state;
-    assert_true(add(&table, 'a', 1, 1, 0));
+    assert_true(add(&table, 'a', 1, 1));
     assert_false(written_table_add(&table, &large));
-    assert_true(add(&table, 'a', 2, 2, 0));
+    assert_true(add(&table, 'a', 2, 2));
     load(&table, stored);
     assert_memory_equal(stored, "\0\1\2", 4);
     written_table_close(&table);
@@ -116,7 +115,7 @@ static void test_only_other_keys_can_be_read(void **state)
     struct written_table table = {.is_keyed = true};
 
     (void)state;
-    assert_true(add(&table, 'a', 1, 0, 0));
+    assert_true(add(&table, 'a', 1, 0));
     assert_int_equal(check_read(&table, "k = 2 AND v = 1"), 0);
     assert_int_equal(check_read(&table, "k = 1"), TG_UNSUPPORTED);
     assert_int_equal(check_read(&table, "k = 2 OR v = 2"), TG_UNSUPPORTED);

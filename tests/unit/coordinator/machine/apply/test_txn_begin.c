@@ -341,7 +341,7 @@ static void test_load_limit(void **state)
     assert_int_equal(state_builder_load_start(b, 1, txn, "d", "t"), TG_LIMIT);
 }
 
-static void test_table_limit(void **state)
+static void test_more_tables_than_sql_allows(void **state)
 {
     static struct state_builder b;
     char name[16];
@@ -349,14 +349,12 @@ static void test_table_limit(void **state)
         .db = "d", .table = name, .buckets = 1, .replication = 1};
 
     (void)state;
-    const int limit = 2 * TABLES_PER_TXN_MAX;
-
     state_builder_init(&b);
     state_builder_participants(&b, 1, 1);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     assert_int_equal(state_builder_begin(&b, 0, "d", NULL, "x", false), 0);
     const txn_id txn = b.last.txn;
-    for (int i = 0; i <= limit; i++) {
+    for (int i = 0; i <= 2 * TABLES_PER_TXN_MAX; i++) {
         snprintf(name, sizeof name, "t%d", i);
         assert_int_equal(state_builder_table(&b, &table), 0);
         assert_int_equal(state_builder_load_start(&b, 1, txn, "d", name), 0);
@@ -432,7 +430,7 @@ int main(void)
         TEST(test_loads_join_explicit_transaction),
         TEST(test_invalid_join_fails),
         TEST(test_load_limit),
-        TEST(test_table_limit),
+        TEST(test_more_tables_than_sql_allows),
         TEST(test_eviction),
         TEST(test_archive_loads_are_not_archived),
     };
