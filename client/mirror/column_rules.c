@@ -13,7 +13,8 @@
 
 #include "common/base/log.h"
 
-enum { RULES_BYTES_MAX = STRING_BYTES_MAX / 4 }; /* they share one value with other settings */
+/* The rules, their lists and --tables share one value of the position table with a few short fields. */
+enum { SETTINGS_BYTES_MAX = STRING_BYTES_MAX - 1024 };
 
 /* What all queries here can use. `tab` and `col` include partitions, and tables outside --tables.
  * `this_source` is printed as m->source_id is, with an unsigned system identifier. */
@@ -60,7 +61,8 @@ static const char RESOLVE[] =
 /* Learns the names of the covered columns, and covers the columns with such names. Also covers a column
  * in the children of its table, and in the parent of a partition, as which its rows are mirrored.
  * The id of a dropped column stays as long as its table, which would otherwise count as a new one.
- * The id of a whole table only contributes the name under which its rows would be mirrored. */
+ * The id of a whole table only contributes the name under which its rows would be mirrored.
+ * `fact` has at least one row for each rule. Grouping it avoids a scan for each rule. */
 static const char SPREAD[] =
     "WITH own AS (SELECT flag, entry, exempt, id, attrelid, attname, attisdropped, name, "
     "    relispartition "
@@ -77,18 +79,18 @@ static const char SPREAD[] =
     "    WHERE col.relispartition OR col.id <> ALL (exempt) "
     "  UNION SELECT flag, entry, col.id FROM own JOIN pg_inherits ON inhrelid = own.attrelid "
     "    JOIN col ON col.attrelid = inhparent AND col.attname = own.attname "
-    "    WHERE own.relispartition) "
-    "SELECT flag, entry, "
-    "  ARRAY(SELECT id FROM reached WHERE (flag, entry) = (r.flag, r.entry) "
-    "    ORDER BY 1) AS covered, "
-    "  ARRAY(SELECT unnest(table_names) UNION SELECT name FROM own "
-    "    WHERE (flag, entry) = (r.flag, r.entry) AND NOT relispartition ORDER BY 1) AS "
-    "table_names, "
-    "  ARRAY(SELECT unnest(column_names) UNION SELECT attname::text FROM own "
-    "    WHERE (flag, entry) = (r.flag, r.entry) AND NOT attisdropped ORDER BY 1) AS column_names, "
-    "  ARRAY(SELECT name || '.' || attname FROM own WHERE (flag, entry) = (r.flag, r.entry) "
-    "    AND NOT attisdropped AND NOT relispartition ORDER BY 1) AS present "
-    "FROM rule r";
+    "    WHERE own.relispartition), "
+    "fact (flag, entry, id, table_name, column_name) AS ( "
+    "  SELECT flag, entry, id, NULL, NULL FROM reached "
+    "  UNION ALL SELECT flag, entry, NULL, unnest(table_names || NULL::text), NULL FROM rule "
+    "  UNION ALL SELECT flag, entry, NULL, NULL, unnest(column_names) FROM rule "
+    "  UNION ALL SELECT flag, entry, NULL, CASE WHEN NOT relispartition THEN name END, "
+    "    CASE WHEN NOT attisdropped THEN attname::text END FROM own) "
+    "SELECT flag, entry, array_remove(array_agg(id ORDER BY id), NULL) AS covered, "
+    "  array_remove(array_agg(DISTINCT table_name), NULL) AS table_names, "
+    "  array_remove(array_agg(DISTINCT column_name), NULL) AS column_names, "
+    "  array_remove(array_agg(DISTINCT table_name || '.' || column_name), NULL) AS present "
+    "FROM fact GROUP BY flag, entry";
 
 /* Finds where the values of a covered column may appear under a name that the rule does not know.
  * Every type or column that is made of a type depends on it, and pg_depend has an index for that. */
@@ -102,13 +104,15 @@ static const char FIND_SUSPECTS[] =
     "      AND relpersistence <> 't' AND NOT relispartition THEN objid::int8 << 16 | objsubid END "
     "    FROM holder JOIN pg_depend ON refclassid = 'pg_type'::regclass AND refobjid = type "
     "    LEFT JOIN pg_class ON classid = 'pg_class'::regclass AND oid = objid "
-    "    WHERE classid = 'pg_type'::regclass OR objsubid > 0) "
-    "SELECT flag, entry, ARRAY( "
-    "  SELECT oid::int8 << 16 FROM tab WHERE name = ANY (table_names) "
-    "  EXCEPT SELECT id >> 16 << 16 FROM unnest(covered) id "
-    "  UNION SELECT id FROM holder WHERE holder.entry = rule.entry AND id IS NOT NULL "
-    "  EXCEPT SELECT unnest(exempt) ORDER BY 1) AS suspects "
-    "FROM rule WHERE flag = 'as_null'";
+    "    WHERE classid = 'pg_type'::regclass OR objsubid > 0), "
+    "suspect (entry, id) AS ( "
+    "  SELECT entry, oid::int8 << 16 FROM (SELECT entry, unnest(table_names) AS name FROM rule "
+    "    WHERE flag = 'as_null') names JOIN tab USING (name) "
+    "  EXCEPT SELECT entry, unnest(covered) >> 16 << 16 FROM rule WHERE flag = 'as_null' "
+    "  UNION SELECT entry, id FROM holder WHERE id IS NOT NULL "
+    "  EXCEPT SELECT entry, unnest(exempt) FROM rule WHERE flag = 'as_null') "
+    "SELECT flag, entry, array_remove(array_agg(id ORDER BY id), NULL) AS suspects "
+    "FROM rule LEFT JOIN suspect USING (entry) WHERE flag = 'as_null' GROUP BY flag, entry";
 
 /* `named` has the ids that each given item takes out of each rule: a column, also in the partitions of
  * its table, or a suspect table if the item has a name of the column that the table lacks. The id is 0
@@ -168,14 +172,18 @@ static int update_rules(struct mirror *m, const char *changes)
         RELATIONS, EMPTY_RULE, changes);
 }
 
-/* Repeats SPREAD until it finds nothing new, since each round follows one rename or one level. */
+/* Repeats SPREAD until it finds nothing new, since each round follows one rename or one level.
+ * PostgreSQL cannot estimate the lengths of the arrays, and would compare each partition with every
+ * other in a nested loop. */
 static int follow_catalog(struct mirror *m)
 {
-    int err;
+    int err = source_query(&m->catalog, "SET enable_nestloop = off");
 
-    do
+    for (bool has_changed = true; err == 0 && has_changed;
+         has_changed = source_bool(&m->catalog, 0))
         err = update_rules(m, SPREAD);
-    while (err == 0 && source_bool(&m->catalog, 0));
+    if (err == 0)
+        err = source_query(&m->catalog, "RESET enable_nestloop");
     return err != 0 ? err : update_rules(m, FIND_SUSPECTS);
 }
 
@@ -184,18 +192,20 @@ static int keep_rules(struct mirror *m)
 {
     static const int settings[] = {SETTING_COLUMN_RULES, SETTING_AS_TEXT, SETTING_AS_NULL};
     const int err =
-        query(m, "SELECT current_setting('tidegate.column_rules'), "
+        query(m, "SELECT *, octet_length(convert_to(json_build_array(rules, as_text, as_null, "
+                 "  current_setting('tidegate.tables'))::text, 'UTF8')) "
+                 "FROM (SELECT current_setting('tidegate.column_rules') AS rules, "
                  "  string_agg(DISTINCT name, ',') FILTER (WHERE flag = 'as_text') AS as_text, "
                  "  string_agg(DISTINCT name, ',') FILTER (WHERE flag = 'as_null') AS as_null "
-                 "FROM rule, unnest(present) name");
+                 "  FROM rule, unnest(present) name) settings");
 
     if (err != 0)
         return err;
-    if (strlen(source_text(&m->catalog, 0)) > RULES_BYTES_MAX)
+    if (strtoull(source_text(&m->catalog, 3), NULL, 10) > SETTINGS_BYTES_MAX)
         return tg_fail(&m->msg, TG_INVALID,
                        "the columns of --as-null and --as-text take over %d KiB with their "
                        "partitions and former names; divide the tables among new mirrors",
-                       RULES_BYTES_MAX >> 10);
+                       SETTINGS_BYTES_MAX >> 10);
     for (int i = 0; i < (int)(sizeof settings / sizeof settings[0]); i++) {
         free(m->settings[settings[i]]);
         m->settings[settings[i]] = tg_must_strdup(source_text(&m->catalog, i));

@@ -314,6 +314,18 @@ def test_as_text_follows_a_rename_and_adds_up(m):
     assert m.target("SELECT c, b FROM t") == [["infinity", "infinity"]]
 
 
+@pytest.mark.slow
+def test_column_in_each_of_the_most_tables(m):
+    """The tables have no key, which spares their copies."""
+    tables = [f"customer_table{i}" for i in range(1000)]
+    m.source(";".join(f"CREATE TABLE {name} (search_vector int)" for name in tables))
+    m.run("--once", "--as-null", ",".join(f"{name}.search_vector" for name in tables))
+    m.source(f"ALTER TABLE {tables[0]} ADD k int PRIMARY KEY")
+    m.source(f"INSERT INTO {tables[0]} VALUES (7, 1)")
+    m.run("--once")
+    assert m.target(f"SELECT * FROM {tables[0]}") == [[None, 1]]
+
+
 def remember_as_release_3(m, as_null):
     """Release 0.3 saved the flag's text, and no rules."""
     [[text]] = m.target("SELECT definition FROM _mirror WHERE oid = 0")
