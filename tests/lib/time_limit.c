@@ -45,3 +45,11 @@ unsigned test_time_factor(void)
 {
     return factor;
 }
+
+int64_t test_thread_cpu_us(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
+    return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+}

@@ -6,7 +6,13 @@
 #ifndef TG_TESTS_LIB_TIME_LIMIT_H
 #define TG_TESTS_LIB_TIME_LIMIT_H
 
+#include <stdint.h>
+
 /* Returns TIDEGATE_TEST_TIME_FACTOR, or 1. Multiply each deadline in wall time by the result. */
 unsigned test_time_factor(void);
+
+/* Returns the CPU time of the calling thread. Use this instead of clock(), which Linux advances only at
+ * the scheduler's ticks while a process has a CPU limit. */
+int64_t test_thread_cpu_us(void);
 
 #endif

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include <cmocka.h>
 
@@ -18,6 +17,7 @@
 #include "coordinator/serve/ops/op.h"
 #include "tests/lib/coordinator_scene.h"
 #include "tests/lib/state_builder.h"
+#include "tests/lib/time_limit.h"
 
 enum { NODES = 3, BUCKETS = 2, TICK_MS = 100, LEASE_MS = 5000, VERSION_BYTES = 100 };
 
@@ -350,21 +350,21 @@ static void test_trim_mark(void **state)
 }
 
 /* The least CPU time for a full heartbeat whose reports change tables after every `run` of them. */
-static clock_t time_orders(struct state_builder *b, uint32_t run)
+static int64_t time_orders(struct state_builder *b, uint32_t run)
 {
     static struct replica_report reports[HEARTBEAT_TABLETS_MAX];
     const struct msg_heartbeat message = {
         .node = 1, .reports = reports, .report_count = HEARTBEAT_TABLETS_MAX};
-    clock_t least = 0;
+    int64_t least = 0;
 
     for (uint32_t i = 0; i < HEARTBEAT_TABLETS_MAX; i++)
         reports[i].tablet = state_builder_find(b, "d", i / run % 2 ? "a" : "b")->tablets[0]->id;
     for (int round = 0; round < 5; round++) {
         struct msg_heartbeat_reply reply = {0};
-        clock_t start = clock();
+        int64_t start = test_thread_cpu_us();
 
         assert_int_equal(replica_orders_build(&b->state, &message, UINT64_MAX, &reply), 0);
-        clock_t used = clock() - start;
+        int64_t used = test_thread_cpu_us() - start;
         least = round == 0 || used < least ? used : least;
         assert_int_equal(reply.orders[HEARTBEAT_TABLETS_MAX - 1].trim_mark, 1);
         msg_heartbeat_reply_close(&reply);

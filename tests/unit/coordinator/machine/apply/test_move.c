@@ -8,12 +8,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include <cmocka.h>
 
 #include "coordinator/machine/state/move.h"
 #include "tests/lib/state_builder.h"
+#include "tests/lib/time_limit.h"
 
 /* Table t is on nodes 1, 2 and 3, in that slot order; 4 and 5 are spare. */
 static struct tablet *tablet_of(struct state_builder *b)
@@ -356,11 +356,11 @@ static void test_drop_only_copy_of_open_transaction_fails(void **state)
     assert_int_equal(drop(b, 2), 0);
 }
 
-static clock_t time_drop(struct state_builder *b, node_id node)
+static int64_t time_drop(struct state_builder *b, node_id node)
 {
-    clock_t before = clock();
+    int64_t before = test_thread_cpu_us();
     assert_int_equal(drop(b, node), 0);
-    return clock() - before;
+    return test_thread_cpu_us() - before;
 }
 
 static void test_drop_does_not_search_transactions_for_each_tablet(void **state)
@@ -371,7 +371,7 @@ static void test_drop_does_not_search_transactions_for_each_tablet(void **state)
         table.table = names;
         assert_int_equal(state_builder_table(b, &table), 0);
     }
-    clock_t alone = time_drop(b, 4);
+    int64_t alone = time_drop(b, 4);
     table.table = "last";
     assert_int_equal(state_builder_table(b, &table), 0);
     for (int i = 0; i < 100; i++) {

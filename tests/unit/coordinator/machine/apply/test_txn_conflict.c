@@ -5,11 +5,11 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
-#include <time.h>
 
 #include <cmocka.h>
 
 #include "tests/lib/state_builder.h"
+#include "tests/lib/time_limit.h"
 
 static struct state_builder b;
 
@@ -162,7 +162,7 @@ static int add_empty_load(txn_id txn, struct commit_options commit_options)
 }
 
 /* The CPU time to commit and publish an overwrite of table t. Each load has another condition. */
-static clock_t overwrite_cost(version_t loads)
+static int64_t overwrite_cost(version_t loads)
 {
     txn_id txn = begin_explicit();
     version_t version = state_builder_find(&b, "d", "t")->committed;
@@ -173,10 +173,10 @@ static clock_t overwrite_cost(version_t loads)
             .condition = {.has_since = true, .since = version - i}};
         assert_int_equal(add_empty_load(txn, commit_options), 0);
     }
-    clock_t start = clock();
+    int64_t start = test_thread_cpu_us();
     assert_int_equal(commit(txn), 0);
     assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, txn, 7), 0);
-    return clock() - start;
+    return test_thread_cpu_us() - start;
 }
 
 static void test_commit_cost_does_not_multiply_loads_by_tablets(void **state)
@@ -191,7 +191,7 @@ static void test_commit_cost_does_not_multiply_loads_by_tablets(void **state)
         assert_int_equal(commit(txn), 0);
         assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, txn, 7), 0);
     }
-    clock_t many = overwrite_cost(LOADS_PER_TXN_MAX);
+    int64_t many = overwrite_cost(LOADS_PER_TXN_MAX);
     assert_in_range(many, 0, 10 * overwrite_cost(1));
 }
 
