@@ -297,15 +297,18 @@ static int add_columns(struct mirror *m, int setting, const char *list)
 
 static int refuse_unresolved(struct mirror *m)
 {
-    const int err = query(m, "SELECT replace(flag, '_', '-'), string_agg(DISTINCT name, ',') "
-                             "FROM rule, unnest(unresolved) name GROUP BY flag ORDER BY flag");
+    const int err = query(m, "SELECT replace(flag, '_', '-'), string_agg(DISTINCT word, ',') "
+                             "FROM rule, unnest(unresolved) name, "
+                             "  regexp_replace(name, " SQL_SHELL_ESCAPE ") word "
+                             "GROUP BY flag ORDER BY flag");
     const char *flag = source_text(&m->catalog, 0), *names = source_text(&m->catalog, 1);
 
     if (err != 0 || PQntuples(m->catalog.result) == 0)
         return err;
     return tg_fail(&m->msg, TG_INVALID,
                    "database %s remembers columns of --%s that the source lacks; check the URL. "
-                   "Name those that were renamed in --%s, or they are copied as they are, and add "
+                   "A column that was renamed is copied as it is, unless you add --%s "
+                   "TABLE.NEW_NAME. Then add "
                    "--once --as-is %s",
                    m->target.db, flag, flag, names);
 }

@@ -145,12 +145,22 @@ bool source_column_has_label(const struct source_column *column, struct pg_value
     return false;
 }
 
+/* Appends a name for a flag that the user will paste into a shell; see SQL_SHELL_ESCAPE. */
+static void append_escaped(struct buf *out, const char *name)
+{
+    for (const char *at = name; *at != '\0'; at++) {
+        if (isascii(*at) && !isalnum((unsigned char)*at) && *at != '_')
+            buf_append_u8(out, '\\');
+        buf_append(out, at, 1);
+    }
+}
+
 int definition_refuse_value(const struct definition *d, const struct pg_value *row, uint32_t column,
                             struct tg_errmsg *msg)
 {
     const struct source_column *c = &d->columns[column];
     const bool is_long = type_is_bytes(c->type);
-    struct buf key = BUF_INIT;
+    struct buf key = BUF_INIT, name = BUF_INIT;
     char value[48] = "a value of this length";
 
     for (uint32_t i = 0; i < d->count; i++)
@@ -159,15 +169,19 @@ int definition_refuse_value(const struct definition *d, const struct pg_value *r
                        (int)MIN(row[i].text.len, 60), row[i].text.data);
     if (!is_long)
         ascii_copy(value, sizeof value, row[column].text);
-    TG_CHECK_MEMORY(buf_cstr(&key) != NULL);
+    append_escaped(&name, d->name);
+    buf_append_u8(&name, '.');
+    append_escaped(&name, c->name);
+    TG_CHECK_MEMORY(buf_cstr(&key) != NULL && buf_cstr(&name) != NULL);
     tg_fail(msg, TG_DATA_QUALITY,
             "table %s, key (%.120s), column %s: cannot store %s; change it in PostgreSQL and start "
-            "the mirror again, or %s %s.%s",
+            "the mirror again, or %s %s",
             d->name, key.data, c->name, value,
             !is_long      ? "add --as-text"
             : c->key == 0 ? "to store only NULL in the whole column, add --as-null"
                           : "choose a key without",
-            d->name, c->name);
+            name.data);
+    buf_close(&name);
     buf_close(&key);
     return TG_DATA_QUALITY;
 }

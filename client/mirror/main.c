@@ -401,9 +401,20 @@ static char *take_url(char *argument)
     return url;
 }
 
+/* Joins the values of a repeated flag with commas. Returns the text in `joined`, or NULL without values. */
+static const char *join_values(const struct string_list *values, struct buf *joined)
+{
+    for (size_t i = 0; i < values->count; i++)
+        buf_printf(joined, "%s%s", i > 0 ? "," : "", values->items[i]);
+    TG_CHECK_MEMORY(buf_cstr(joined) != NULL);
+    return values->count > 0 ? buf_cstr(joined) : NULL;
+}
+
 int main(int argc, char **argv)
 {
     struct command command = {.connect = CLI_CONNECT_INIT};
+    /* Errors say to add these flags. If they could not be repeated, a user might replace one. */
+    struct string_list as_text = {0}, as_null = {0};
     const struct cli_flag flags[] = {
         CLI_CLUSTER_TABLE(command.connect),
         {"once", 0, CLI_BOOL, &command.once, 0, NULL, "exit after catching up"},
@@ -413,10 +424,10 @@ int main(int argc, char **argv)
          "remove the slot and the publication, and exit"},
         {"tables", 0, CLI_TEXT, &command.settings[SETTING_TABLES], 0, "LIST",
          "comma-separated TABLE, SCHEMA.TABLE or SCHEMA.* (default *)"},
-        {"as-text", 0, CLI_ANY_TEXT, &command.columns.as_text, 0, "LIST",
-         "store each [SCHEMA.]TABLE.COLUMN as text"},
-        {"as-null", 0, CLI_ANY_TEXT, &command.columns.as_null, 0, "LIST",
-         "store NULL in each [SCHEMA.]TABLE.COLUMN"},
+        {"as-text", 0, CLI_LIST, &as_text, 0, "LIST",
+         "store each [SCHEMA.]TABLE.COLUMN as text; may be repeated"},
+        {"as-null", 0, CLI_LIST, &as_null, 0, "LIST",
+         "store NULL in each [SCHEMA.]TABLE.COLUMN; may be repeated"},
         {"as-is", 0, CLI_TEXT, &command.columns.as_is, 0, "LIST",
          "with --once: undo those two flags, and copy each column"},
         {"slot", 0, CLI_TEXT, &command.settings[SETTING_SLOT], 0, "NAME",
@@ -461,6 +472,9 @@ int main(int argc, char **argv)
         secret_hide(strchr(command.properties.items[i], '=') + 1);
         command.properties.items[i] = properties[i];
     }
+    struct buf text_columns = BUF_INIT, null_columns = BUF_INIT;
+    command.columns.as_text = join_values(&as_text, &text_columns);
+    command.columns.as_null = join_values(&as_null, &null_columns);
     command.connect.db = args.items[1];
     stop_status = command.once || command.verify || command.drop ? CLI_FAILED : CLI_OK;
     signal(SIGPIPE, SIG_IGN);
@@ -478,6 +492,8 @@ int main(int argc, char **argv)
     client_close(command.client);
     client_close(command.reader);
     free(command.url);
+    buf_close(&text_columns);
+    buf_close(&null_columns);
     for (int i = 0; i < SETTING_COUNT; i++)
         free(command.last_settings[i]);
     for (size_t i = 0; i < command.properties.count; i++)

@@ -103,10 +103,11 @@ static const char STATE[] =
 static const char OBSTACLE[] =
     "CASE WHEN lacked_columns IS NOT NULL THEN format('it replaces a table with a column that was "
     "left out, and may have the values under another name; name any such column in --as-null, and "
-    "to copy all others, add --once --as-is %s', lacked_columns) "
+    "to copy all others, add --once --as-is %s', "
+    "  lacked_flag) "
     "WHEN row_columns IS NOT NULL THEN format('it has whole rows of a table with a column that was "
     "left out; to copy those values too, use --once --as-is %s; to store NULL instead of the rows, "
-    "add --as-null %1$s', row_columns) "
+    "add --as-null %1$s', row_flag) "
     "WHEN t.relpersistence = 'u' "
     "  THEN format('it is unlogged; when the application can wait for a rewrite of the table, run "
     "ALTER TABLE %s SET LOGGED', sql_name) "
@@ -122,7 +123,7 @@ static const char OBSTACLE[] =
     "WHEN naming_columns IS NOT NULL THEN format('PostgreSQL sends no change of a reg* or aclitem "
     "value when its object is renamed; change the type to text or oid if the application allows "
     "it, or to store only NULL in columns outside the key, add --as-null %s', "
-    "  naming_columns) "
+    "  naming_flag) "
     "WHEN t.relreplident = 'n' OR key IS NULL AND t.relreplident <> 'f' "
     "  THEN format('it has no replica identity; give it a primary key that is not deferrable and "
     "REPLICA IDENTITY DEFAULT, or if it stays below 100,000 rows and 32 MiB or gets only inserts, "
@@ -171,9 +172,10 @@ static const char TABLE_COMMANDS[] =
     "    'ALTER PUBLICATION %I DROP TABLE ONLY %s; -- it has a filter; the mirror then copies all "
     "its rows, and all columns that --as-null does not name', pubname, sql_name) END) ";
 
-/* LISTED_GENERATED and LISTED_NULLED_KEY. */
+/* LISTED_GENERATED, which is printed within single quotes, and LISTED_NULLED_KEY. */
 static const char REFUSED_COLUMNS[] =
-    "(SELECT string_agg(',' || name || '.' || attname, '' ORDER BY attnum) FROM col "
+    "(SELECT string_agg(',' || replace(name || '.' || attname, $$'$$, $$'\\''$$), "
+    "  '' ORDER BY attnum) FROM col "
     "  WHERE attrelid = t.oid AND NOT is_sent AND id NOT IN (TABLE as_null)), "
     "(SELECT min(attname::text) FROM col "
     "  WHERE attrelid = t.oid AND attnum = ANY (key) AND id IN (TABLE as_null)) ";
@@ -195,7 +197,10 @@ static const char FROM_TABLES[] =
     "    WHERE attrelid = t.oid AND id NOT IN (TABLE as_null)) holding, "
     "  LATERAL (SELECT string_agg(name || '.' || attname, ',' ORDER BY attnum) AS naming_columns "
     "    FROM col WHERE attrelid = t.oid AND atttypid IN (TABLE naming) "
-    "      AND id NOT IN (TABLE as_null)) n "
+    "      AND id NOT IN (TABLE as_null)) n, "
+    "  regexp_replace(lacked_columns, " SQL_SHELL_ESCAPE ") lacked_flag, "
+    "  regexp_replace(row_columns, " SQL_SHELL_ESCAPE ") row_flag, "
+    "  regexp_replace(naming_columns, " SQL_SHELL_ESCAPE ") naming_flag "
     "ORDER BY t.oid ";
 
 const char source_catalog_hash[] =

@@ -18,6 +18,10 @@
 #define SQL_STAMP \
     "substring(obj_description(oid, 'pg_publication'), '^" OWN_COMMENT "([0-9]+)(?:$|[[])')"
 
+/* The pattern, replacement and flags with which regexp_replace() escapes a list of columns for a shell.
+ * Users paste the flags that the mirror prints, and a name can have any character. */
+#define SQL_SHELL_ESCAPE "'[^[:alnum:]_.,]', $$\\\\\\&$$, 'g'"
+
 /* What the position table remembers of the flags. Queries see the settings as tidegate.NAME. */
 enum {
     SETTING_SLOT,

@@ -345,3 +345,17 @@ def test_list_of_release_3(m):
     m.source("ALTER TABLE users DETACH PARTITION part")
     catch_up(m, *printed_release(m.run("--once", status=1)))
     assert m.target("SELECT * FROM part") == [[None, "plain", 2]]
+
+
+@pytest.mark.parametrize(
+    "column", ["int GENERATED ALWAYS AS (k) STORED", "regclass", "date DEFAULT 'infinity'", "users"]
+)
+def test_printed_flag_can_be_pasted_into_a_shell(m, column):
+    name = "a';echo $HOME;'b"
+    m.source(USERS)
+    m.source(f'CREATE TABLE t (k int PRIMARY KEY, "{name}" {column}); INSERT INTO t VALUES (1)')
+    output = m.run("--once", *FLAG, status=0 if column in ("regclass", "users") else 1)
+    flag = re.search(r"--as-(null|text) '?t\..*", output)[0]
+    words = subprocess.check_output(f"printf '%s\\n' {flag}", shell=True, text=True).splitlines()
+    assert words[1:] == [f"t.{name}"]
+    assert "copied table t:" in catch_up(m, *FLAG, *words)
