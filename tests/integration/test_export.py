@@ -118,18 +118,28 @@ def test_catalog_serves_only_exports_whose_owner_may_load(cluster, source):
         tide.wait_until("it is exported", lambda: "has not been exported" not in str(get("/t")))
         assert is_withheld()
 
+        c.sql("PAUSE EXPORT d.e")
+        new_key = "ALTER EXPORT d.e PROPERTIES ('s3.secret_key' = 'c'{})"
+        assert "add 'owner' = 'root'" in c.sql(new_key.format(""), fails=True)
+        assert is_withheld()
+
         c.sql("GRANT LOAD_PRIV ON d.t TO eve")
         assert get("/t")["metadata-location"].startswith("s3://b/e/")
 
         # Another person who gets the name does not answer for the bucket.
         c.sql("DROP USER eve")
         c.sql("CREATE USER eve IDENTIFIED BY 'other'")
-        c.sql("GRANT SELECT_PRIV, LOAD_PRIV ON d.t TO eve")
+        c.sql("GRANT SELECT_PRIV, LOAD_PRIV ON d.* TO eve")
+        c.sql("RESUME EXPORT d.e")
         assert is_withheld()
 
         c.sql(f"CREATE EXPORT d.later ON t TO '{c.folder}/exports/t'")
         served = tide.wait_until("it is served", lambda: get("/t").get("metadata-location"))
         assert served.startswith("file://")
+
+        c.sql("PAUSE EXPORT d.e")
+        c.sql(new_key.format(", 'owner' = 'root'"))
+        assert get("/t")["metadata-location"].startswith("s3://b/e/")
 
 
 @pytest.mark.long

@@ -45,14 +45,17 @@ static const struct job *export_with_hold(const struct state *state, const struc
     return sscanf(hold->name, "export/%" SCNu64, &id) == 1 ? jobs_find(&state->jobs, id) : NULL;
 }
 
-/* Whether readers of our catalog may be sent to the job's location. The owner chose that location and may
- * be able to edit its files, so the owner must be allowed to change the table's rows anyway. */
-static bool is_trusted(const struct state *state, const struct job *job)
+bool export_is_trusted(const struct state *state, const struct job *job)
 {
-    const uint64_t owned_us = jobs_definition(&state->jobs, job)->changed_us;
+    const struct users *users = &state->users;
+    const struct job *definition = jobs_definition(&state->jobs, job);
+    /* A user who is newer than the job merely has a dropped owner's name, unless that user is an
+     * administrator, who can take a job over. */
+    const bool is_admin = users_allow(users, job->owner, PRIV_ADMIN, "", "");
+    const uint64_t owned_us = is_admin ? definition->changed_us : definition->created_us;
 
     return job_allows(state, job, job->owner, PRIV_LOAD) &&
-           users_is_owner(&state->users, job->owner, job->owner, owned_us);
+           users_is_owner(users, job->owner, job->owner, owned_us);
 }
 
 const struct job *export_of(const struct state *state, const struct table *table,
@@ -65,7 +68,7 @@ const struct job *export_of(const struct state *state, const struct table *table
 
         if (job == NULL || job->lake.progress.number == 0)
             continue;
-        if (!is_trusted(state, job))
+        if (!export_is_trusted(state, job))
             untrusted = job;
         else if (found == NULL || (found->failed && !job->failed))
             found = job;

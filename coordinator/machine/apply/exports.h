@@ -29,8 +29,11 @@ bool export_may_retry(const struct job *job, const struct table *table);
 struct export_point export_next_set(const struct job *job);
 /* The version that the hold of a job on a live table keeps. */
 version_t export_held_version(const struct table *table, const struct job *job);
+/* Whether readers of our Iceberg catalog may be sent to the export's location. The owner chose that
+ * location and may be able to edit its files, so the owner must be allowed to load the table anyway. */
+bool export_is_trusted(const struct state *state, const struct job *job);
 /* Returns the export whose metadata our Iceberg catalog serves for a live table: the oldest that has
- * metadata and whose owner may load the table. Exports that an error has paused come last. If there is
+ * metadata and is trusted. Exports that an error has paused come last. If there is
  * none, returns NULL and says why in `msg`, which may be NULL. */
 const struct job *export_of(const struct state *state, const struct table *table,
                             struct tg_errmsg *msg);

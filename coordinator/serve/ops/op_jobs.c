@@ -200,9 +200,22 @@ static int choose_owner(const struct op_call *call, struct job *job, struct tg_e
             msg, TG_INVALID,
             "job %s cannot be given to another user; to take it over, set 'owner' to '%s'",
             job->name, call->user);
-    if (stmt->kind == STATEMENT_CREATE_JOB || asked != NULL || stmt->job.lake.location != NULL ||
-        redirects(job, &stmt->job_properties) || redirects(job, &stmt->source_properties))
-        memcpy(job->owner, call->user, sizeof job->owner);
+    const bool is_deliberate =
+        stmt->kind == STATEMENT_CREATE_JOB || asked != NULL || stmt->job.lake.location != NULL;
+    if (!is_deliberate && !redirects(job, &stmt->job_properties) &&
+        !redirects(job, &stmt->source_properties))
+        return 0;
+    const bool takes_untrusted_export = job->kind == EXPORT_JOB && !is_deliberate &&
+                                        strcmp(job->owner, call->user) != 0 &&
+                                        !export_is_trusted(op_state(call), job);
+    if (takes_untrusted_export)
+        return tg_fail(
+            msg, TG_REFUSED,
+            "could not alter export %s: you would become its owner, and Tidegate's catalog would "
+            "then "
+            "serve a location that '%s' chose; check who can write there, and add 'owner' = '%s'",
+            job->name, job->owner, call->user);
+    memcpy(job->owner, call->user, sizeof job->owner);
     return 0;
 }
 
