@@ -152,6 +152,10 @@ const struct config_option coordinator_option_table[] = {
           "Free disk space that a majority of the coordinators needs for new work; 0 means 1/32 of "
           "the disk, from 16m to 256m.",
           NULL),
+
+    NUMBER(coordinator_id, 0, UINT32_MAX, "0", "Refused, because the cluster assigns ids.",
+           "Removed"),
+    FLAG(join, "false", "Refused, because an empty coordinator joins by itself.", NULL),
 };
 const size_t coordinator_option_count =
     sizeof coordinator_option_table / sizeof coordinator_option_table[0];
@@ -236,11 +240,13 @@ int coordinator_options_check(struct coordinator_options *options, struct tg_err
     if (advertised[0] != '\0' &&
         address_parse_host(advertised, strlen(advertised), advertised, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "advertise_host");
-    if (strchr(options->coordinators, '=') != NULL)
+    if (options->coordinator_id != 0 || options->join || strchr(options->coordinators, '=') != NULL)
         return tg_fail(
             msg, TG_INVALID,
-            "coordinators: the cluster assigns ids; write each entry as host:rpc_port, "
-            "and give this node's addresses in advertise_host, raft_port, rpc_port and http_port");
+            "coordinators: the cluster assigns ids; remove coordinator_id, and join together with "
+            "bootstrap; write each entry as host:rpc_port, and give this node's addresses in "
+            "advertise_host, raft_port, rpc_port and http_port; see "
+            "docs/operate/upgrading.md#configured-coordinator-ids");
     if (options->heartbeat_ms * 3 > options->election_timeout_ms)
         return tg_fail(
             msg, TG_INVALID, "heartbeat_ms %lu is more than a third of election_timeout_ms %lu",

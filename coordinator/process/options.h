@@ -74,6 +74,10 @@ struct coordinator_options {
     uint64_t timeline_memory;
     uint64_t timeline_summary_s;
     uint64_t disk_reserve_bytes;
+
+    /* Removed options. They are still parsed, so that their refusal can name the replacement. */
+    uint64_t coordinator_id;
+    bool join;
 };
 
 extern const struct config_option coordinator_option_table[];

@@ -238,7 +238,12 @@ def test_wildcard_is_not_advertised(host):
     assert "set advertise_host" in startup_error("participant", host=host, **secure)
     assert "set advertise_host" in startup_error("participant", advertise_host=host)
     assert "set advertise_host" in startup_error("coordinator", host=host, **secure)
-    assert "set advertise_host" in startup_error("coordinator", coordinators=f"1={host}:1:2:3")
+    assert "set advertise_host" in startup_error("coordinator", advertise_host=host)
+
+
+def test_removed_options_name_their_replacement():
+    for option in {"coordinator_id": "1"}, {"join": "true"}, {"coordinators": "1=a:1:2:3"}:
+        assert "upgrading.md#configured-coordinator-ids" in startup_error("coordinator", **option)
 
 
 @pytest.mark.parametrize("url", ["p1:80", "ftp://p1", "http://", "http://p1/x", "http://a@p1"])
