@@ -9,8 +9,8 @@
 /* Startup phase. In a response, all but STATUS_SERVING imply an empty data directory. */
 enum status_phase {
     STATUS_SERVING = 0,     /* running Raft */
-    STATUS_DISCOVERING = 1, /* starting or stopping; this and the next are not sent */
-    STATUS_READY = 2,       /* about to bootstrap with configured ids */
+    STATUS_DISCOVERING = 1, /* starting or stopping */
+    STATUS_READY = 2,       /* no longer used */
     STATUS_JOINING = 3      /* waiting for an id */
 };
 

@@ -8,7 +8,7 @@
 
 enum { JOIN_PAIRS_MAX = 10 * 1000 * 1000 /* that the joins of one statement may compare */ };
 
-/* All zero may be closed. It must not move. */
+/* A zeroed join may be passed to hash_join_close. An open join must stay at the same address. */
 struct join {
     struct sql_source_table table; /* the left side's columns, then the right side's */
     struct sql_context *ctx;

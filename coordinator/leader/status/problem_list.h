@@ -127,7 +127,7 @@ PROBLEM(clock_skew, WARNING, 0, "",
     "runbook.md#coordinator-down")
 PROBLEM(tables_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these tables have fewer usable replicas than replication_num.",
-    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?}Repair is automatic. To follow it: `tidegate node list`",
+    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?}Repair is automatic if there are enough participants. To follow it: `tidegate node list`",
     "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(recycle_bin_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these dropped tables have too few usable replicas, which can hold up a decommission.",
@@ -135,7 +135,7 @@ PROBLEM(recycle_bin_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicate
     "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(too_few_participants, WARNING, 0, "TidegateTabletsUnderReplicated",
     "The replication_num of these tables exceeds the number of participants, so their missing replicas cannot be replaced.",
-    "Add participants, or accept fewer copies: `ALTER TABLE {db}.{table} SET (\"replication_num\" = \"{replicas}\")`",
+    "Add participants. Or accept fewer copies until you raise the number again; with fewer than three, loads stop while a replica is down: `ALTER TABLE {db}.{table} SET (\"replication_num\" = \"{replicas}\")`",
     "operations.md#change-the-number-of-replicas")
 PROBLEM(single_replica, WARNING, 0, "",
     "These tables have one replica, so each stops when any of its participants does, and is lost with a disk.",

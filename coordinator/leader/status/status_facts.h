@@ -45,7 +45,7 @@ struct object_facts {
     bool export_rewrites;   /* it runs, and merge-on-read would avoid most of what it writes */
 };
 
-/* Less than this is no defect. */
+/* The thresholds at which the status reports a node, a transaction or a job. */
 enum {
     STATUS_GONE_S = 600,
     STATUS_OPEN_S = 1800,
