@@ -225,6 +225,19 @@ def test_start_with_a_slow_broker_and_another_partition_offline(cluster, broker)
     start(cluster(), broker.address, "t", source={"kafka_partitions": 0}).wait_keys([1])
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("omitted", [kafka_mock.EARLIEST, kafka_mock.LATEST])
+def test_partition_that_the_broker_omits_is_reported_and_not_skipped(cluster, broker, omitted):
+    broker.produce("t", messages([1]))
+    broker.produce("t", messages([2, 3]), partition=1)
+    with contextlib.closing(kafka_mock.OmittingProxy(broker, omitted)) as proxy:
+        job = start(cluster(), proxy.address, "t")
+        row = job.wait("it fails or loads", lambda r: r["OtherMsg"] or r["Statistic"]["loadedRows"])
+        assert "no offset for partition 1" in row["OtherMsg"], row["Statistic"]
+        proxy.omitted = None
+        job.wait_keys([1, 2, 3])
+
+
 def test_another_log_under_the_same_name_pauses_the_job(cluster, broker):
     c = cluster()
     broker.produce("t", messages([1, 2]))

@@ -2,7 +2,12 @@
 """librdkafka's mock broker, in this process. It keeps only about 5 MB per partition and does not hide
 aborted transactions; tests/sources has a real broker."""
 
+import contextlib
 import ctypes
+import socket
+import socketserver
+import struct
+import threading
 from ctypes import c_char_p, c_size_t, c_void_p
 
 import tide
@@ -12,6 +17,8 @@ PRODUCER = 0
 COPY_PAYLOAD = 2
 BROKER_ID = 1
 LIST_OFFSETS = 2
+METADATA = 3
+LATEST, EARLIEST = -1, -2  # in place of a time in ListOffsets
 UNKNOWN_TOPIC = 3
 
 
@@ -69,3 +76,58 @@ class Broker:
             assert call("produce", handle, partition, COPY_PAYLOAD, *texts, None) == 0
         assert call("flush", self.producer, tide.DEADLINE_S * 1000) == 0
         call("topic_destroy", handle)
+
+
+def read_frame(stream):
+    """Returns a request or a response, or b"" once the connection is closed."""
+    return stream.read(int.from_bytes(stream.read(4), "big"))
+
+
+def framed(data):
+    return struct.pack(">i", len(data)) + data
+
+
+class OmittingProxy(socketserver.ThreadingTCPServer):
+    """Stands for a broker whose topics have two partitions. If a client asks for the offsets of both
+    at the time `omitted`, the response lacks partition 1."""
+
+    daemon_threads = True
+
+    def __init__(self, broker, omitted):
+        super().__init__(("127.0.0.1", 0), None)
+        self.broker_port = int(broker.address.split(":")[1])
+        self.address = f"127.0.0.1:{self.server_address[1]}"
+        self.omitted = omitted
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def close(self):
+        self.shutdown()
+        self.server_close()
+
+    def omit_partition(self, request):
+        if (time := self.omitted) is None:
+            return request
+        both = struct.pack(">iiqiq", 2, 0, time, 1, time)
+        return request.replace(both, struct.pack(">iiq", 1, 0, time))
+
+    def advertise_proxy(self, response):
+        ports = (self.broker_port, self.server_address[1])
+        return response.replace(*(b"127.0.0.1" + struct.pack(">i", port) for port in ports))
+
+    def finish_request(self, client, _):
+        with (
+            contextlib.suppress(ConnectionError),
+            socket.create_connection(("127.0.0.1", self.broker_port)) as broker,
+            client.makefile("rb") as requests,
+            broker.makefile("rb") as responses,
+        ):
+            while request := read_frame(requests):
+                api = int.from_bytes(request[:2], "big")
+                if api == LIST_OFFSETS:
+                    request = self.omit_partition(request)
+                broker.sendall(framed(request))
+                if not (response := read_frame(responses)):
+                    return
+                if api == METADATA:
+                    response = self.advertise_proxy(response)
+                client.sendall(framed(response))

@@ -48,19 +48,39 @@ static int count_partitions(struct probe *p, int *count, struct tg_errmsg *msg)
     return 0;
 }
 
-/* Replaces each time in the list, or RD_KAFKA_OFFSET_BEGINNING or _END, with an offset. */
+/* Whether `offset` is a broker's answer to `asked`, an entry of list_offsets(). If a response omits a
+ * partition, librdkafka reports no error and leaves the entry as it was. */
+static bool is_answer(int64_t asked, int64_t offset)
+{
+    const bool asked_for_time = asked >= 0;
+
+    return asked_for_time ? offset != asked && offset >= RD_KAFKA_OFFSET_END : offset >= 0;
+}
+
+/* Replaces each time in the list, or RD_KAFKA_OFFSET_BEGINNING or _END, with an offset. A time after
+ * the last message becomes RD_KAFKA_OFFSET_END. Fails unless every partition has an answer. */
 static int list_offsets(struct probe *p, rd_kafka_topic_partition_list_t *list,
                         struct tg_errmsg *msg)
 {
-    rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR_NO_ERROR;
+    if (list->cnt == 0)
+        return 0;
+    rd_kafka_topic_partition_list_t *asked = rd_kafka_topic_partition_list_copy(list);
+    const rd_kafka_resp_err_t error =
+        rd_kafka_offsets_for_times(p->client->handle, list, p->request_ms);
+    int err = error != 0 ? fail_request(p, error, msg) : 0;
 
-    for (int i = 0; i < list->cnt; i++) /* stays if the response omits the partition */
-        list->elems[i].err = RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE;
-    if (list->cnt > 0)
-        error = rd_kafka_offsets_for_times(p->client->handle, list, p->request_ms);
-    for (int i = 0; error == 0 && i < list->cnt; i++)
-        error = list->elems[i].err;
-    return error != 0 ? fail_request(p, error, msg) : 0;
+    for (int i = 0; err == 0 && i < list->cnt; i++) {
+        const rd_kafka_topic_partition_t *entry = &list->elems[i];
+
+        if (entry->err != 0)
+            err = fail_request(p, entry->err, msg);
+        else if (!is_answer(asked->elems[i].offset, entry->offset))
+            err = tg_fail(msg, TG_UNREACHABLE,
+                          "the broker returned no offset for partition %d; check the broker's log",
+                          entry->partition);
+    }
+    rd_kafka_topic_partition_list_destroy(asked);
+    return err;
 }
 
 const struct job_cursor *kafka_cursor_of(const struct msg_task *order, int32_t partition)
