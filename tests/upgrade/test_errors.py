@@ -26,3 +26,24 @@ def test_error_numbers(release, cluster, upgraded):
     }
     with connect(c.coordinators[0], database="d", autocommit=True) as db:
         assert {text: error_of(query, db, text) for text in expected} == expected
+
+
+@pytest.mark.parametrize("reason", ["too many tablets", "Failed to find enough backend"])
+def test_stored_error_is_the_same_in_both_releases(release, cluster, reason):
+    c = cluster(3, 2, ["max_tablets=1024", "participant_lease_ms=2000"], programs=release)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", replicas=2)
+    c.sql("CREATE TABLE d.filler (k INT) DISTRIBUTED BY HASH(k) BUCKETS 1000")
+    node = c.follower()
+    node.stop()
+    node.programs = tide.BIN
+    node.start()
+    if "backend" in reason:
+        c.wait_healthy()
+        lost = c.participants[1]
+        lost.kill()
+        drop = ("tidegate", "node", "drop", str(lost.id), "--url", c.address())
+        tide.wait_until("it is dropped", lambda: "dropped" in tide.run(*drop, status=None))
+    recluster = ("tidegate", "recluster", "--url", c.address(), "d.t", "--buckets", "64")
+    assert reason in tide.run(*recluster, status=1)
+    c.wait_equal_states()

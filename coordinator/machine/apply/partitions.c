@@ -59,15 +59,23 @@ void placement_add(const struct state *state, const node_id *nodes, uint32_t cou
                 participants_find(&state->participants, placement->nodes[j]));
 }
 
-int placement_check(const struct placement *placement, uint32_t replication, struct tg_errmsg *msg)
+static const char PLACEMENT_REMEDY[] =
+    "; start or add a participant, or set a lower replication_num";
+
+static int check_participant_count(const struct placement *placement, uint32_t replication,
+                                   const char *remedy, struct tg_errmsg *msg)
 {
     if (placement->count < replication)
         return tg_fail(msg, TG_REFUSED,
                        "Failed to find enough backend, please check the replication num, "
-                       "replication num: %u, available backends: %u; start or add a participant, "
-                       "or set a lower replication_num",
-                       replication, placement->count);
+                       "replication num: %u, available backends: %u%s",
+                       replication, placement->count, remedy);
     return 0;
+}
+
+int placement_check(const struct placement *placement, uint32_t replication, struct tg_errmsg *msg)
+{
+    return check_participant_count(placement, replication, PLACEMENT_REMEDY, msg);
 }
 
 int placement_check_partition(const struct state *state, const struct placement *placement,
@@ -77,7 +85,8 @@ int placement_check_partition(const struct state *state, const struct placement 
 
     if (has_majority && state_has(state, FEATURE_VACANT_REPLICAS))
         return 0;
-    return placement_check(placement, table->replication, msg);
+    return check_participant_count(placement, table->replication,
+                                   stored_wording(state, "", PLACEMENT_REMEDY), msg);
 }
 
 static uint32_t gcd(uint32_t a, uint32_t b)
@@ -273,15 +282,20 @@ int partitions_check_limits(const struct state *state, const struct table *table
         return tg_fail(
             msg, TG_LIMIT,
             "table %s would exceed %d partitions, %d tablets or %d bytes of partition values; use "
-            "wider partitions or fewer buckets, or drop, purge and clean old partitions, which "
-            "cannot be undone",
-            table->name, PARTITIONS_MAX, TABLE_TABLETS_MAX, PARTITIONS_BYTES_MAX);
+            "wider partitions or fewer buckets, or drop, purge and clean old partitions%s",
+            table->name, PARTITIONS_MAX, TABLE_TABLETS_MAX, PARTITIONS_BYTES_MAX,
+            stored_wording(state, "", ", which cannot be undone"));
     if (HASH_CNT(hh, state->catalog.tablets) + tablets > state_tablets_max(state))
-        return tg_fail(msg, TG_LIMIT,
-                       "too many tablets in the cluster (limit %u) to add %u to table %s; "
-                       "use fewer buckets, or raise max_tablets; or drop tables or partitions, "
-                       "purge the recycle bin and clean tables, which cannot be undone",
-                       state_tablets_max(state), tablets, table->name);
+        return tg_fail(
+            msg, TG_LIMIT,
+            "too many tablets in the cluster (limit %u) to add %u to table %s; "
+            "use fewer buckets, %s",
+            state_tablets_max(state), tablets, table->name,
+            stored_wording(state,
+                           "drop tables or partitions and purge the recycle bin, "
+                           "clean tables, or raise max_tablets",
+                           "or raise max_tablets; or drop tables or partitions, purge the "
+                           "recycle bin and clean tables, which cannot be undone"));
     return txn_check_state_size(state, msg);
 }
 
