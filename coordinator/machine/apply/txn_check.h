@@ -30,7 +30,7 @@ int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t 
 static inline const char *stored_wording(const struct state *state, const char *previous,
                                          const char *current)
 {
-    return state_has(state, FEATURE_VACANT_REPLICAS) ? current : previous;
+    return state_has(state, FEATURE_REWORDED_ERRORS) ? current : previous;
 }
 
 /* TG_LIMIT if the state has reached state_memory_max. */
