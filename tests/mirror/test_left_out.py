@@ -352,6 +352,8 @@ def test_list_of_release_3(m):
 )
 def test_printed_flag_can_be_pasted_into_a_shell(m, column):
     name = "a';echo $HOME;'b"
+    if m.postgres.version >= 18:  # which sends stored columns
+        column = column.replace("STORED", "VIRTUAL")
     m.source(USERS)
     m.source(f'CREATE TABLE t (k int PRIMARY KEY, "{name}" {column}); INSERT INTO t VALUES (1)')
     output = m.run("--once", *FLAG, status=0 if column in ("regclass", "users") else 1)

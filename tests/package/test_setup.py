@@ -463,7 +463,9 @@ def test_build_commands(tmp_path):
         command = ["ninja", "-t", "commands", "-s", target]
         return subprocess.check_output(command, cwd=tmp_path, text=True)
 
-    compiler, linker = last_command("bin/tidegate-parquet").split("&&")[-2:]
+    linker = last_command("bin/tidegate-parquet")
+    [converter] = (word for word in linker.split() if word.endswith(".o"))
+    compiler = last_command(converter)
     assert "-DFROM_PACKAGER" in compiler and "-Wl,-O1" in linker and " -s " not in linker
     assert "/libraft.a" in last_command("bin/tidegate-coordinator")
     if (tide.DEPS / "raft.stamp").exists():

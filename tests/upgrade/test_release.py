@@ -426,7 +426,7 @@ ROUTES = [
 
 
 def responses(node):
-    """What a coordinator responds over HTTP and MySQL, without times."""
+    """What a coordinator responds over HTTP and MySQL, without times or the remedies that 0.4 rewords."""
     seen = []
     for statement in STATEMENTS:
         body = json.dumps({"stmt": statement})
@@ -440,7 +440,8 @@ def responses(node):
         seen.append(tide.request(node.http, method, f"/api/{route}").text())
     seen.append(str(node.get("/rest/v2/manager/node/frontends").json()["data"]["columnNames"][:10]))
     times = r'"(time|closed|closed_us)":[^,}]+|(?<=900, )\d+|(?<=900,)[^],]+'
-    return [re.sub(times, "", r) for r in seen]
+    remedies = r'; (if that replica is on a lost disk|add one first|decommission it)[^"]*'
+    return [re.sub(f"{times}|{remedies}", "", r) for r in seen]
 
 
 def descriptions(node):
