@@ -110,6 +110,11 @@ static void guard_recv(struct raft_io *io, struct raft_message *message)
     struct raft *raft = io->data;
     struct raft_guard *guard = raft->data;
     bool snapshot = message->type == RAFT_INSTALL_SNAPSHOT && !raft->legacy.closing;
+    const bool is_late_pre_vote = message->type == RAFT_REQUEST_VOTE_RESULT &&
+                                  message->request_vote_result.pre_vote &&
+                                  raft_state(raft) != RAFT_CANDIDATE;
+    if (is_late_pre_vote) /* R5; the message owns no memory */
+        return;
     if (!raft->legacy.closing && !raft_old_log_recv(&guard->old_log, raft, message))
         guard_refuse_leader(guard, &message->append_entries);
     else if (message->type == RAFT_APPEND_ENTRIES && !raft->legacy.closing)

@@ -660,6 +660,18 @@ static void test_snapshot_is_not_contradicted(void **state)
     assert_int_equal(f.fatal_errors, 1);
 }
 
+static void test_late_pre_vote_result_keeps_the_term(void **state)
+{
+    const raft_term term = raft_current_term(&f.raft);
+    const struct raft_request_vote_result refusal = {
+        .version = 2, .term = term + 1, .pre_vote = true};
+    (void)state;
+    assert_int_equal(raft_state(&f.raft), RAFT_FOLLOWER);
+    deliver(PEER, (struct raft_message){.type = RAFT_REQUEST_VOTE_RESULT,
+                                        .request_vote_result = refusal});
+    assert_int_equal(raft_current_term(&f.raft), term);
+}
+
 static void test_seed_depends_on_id(void **state)
 {
     static struct raft servers[2];
@@ -753,6 +765,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_close_during_truncation_and_install, setup, teardown),
         cmocka_unit_test_setup_teardown(test_append_before_snapshot, setup, teardown),
         cmocka_unit_test_setup_teardown(test_commit_index_never_decreases, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_late_pre_vote_result_keeps_the_term, setup, teardown),
         cmocka_unit_test_setup_teardown(test_entry_after_a_pause_is_sent_at_once, setup, teardown),
         cmocka_unit_test_setup_teardown(test_lost_entries_are_sent_again, setup, teardown),
         cmocka_unit_test_setup_teardown(test_old_leader_sends_no_entries, setup, teardown),
