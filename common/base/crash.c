@@ -106,12 +106,13 @@ static void log_frames(void)
     char text[LOG_LINE_BYTES] = "";
 
     for (size_t i = 0, len = 0; i < frame_count && len < sizeof text; i++) {
-        struct link_map *map;
+        struct link_map *map = NULL;
         const char *file = "?";
         uintptr_t address = frames[i];
 
         /* _dl_find_object() would avoid the loader's lock, but needs glibc 2.35. */
-        if (dladdr1((void *)address, &(Dl_info){0}, (void **)&map, RTLD_DL_LINKMAP) != 0) {
+        if (dladdr1((void *)address, &(Dl_info){0}, (void **)&map, RTLD_DL_LINKMAP) != 0 &&
+            map != NULL) {
             file = map->l_name[0] != '\0' ? basename(map->l_name) : program_name;
             address -= map->l_addr;
         }
