@@ -401,6 +401,29 @@ static char *take_url(char *argument)
     return url;
 }
 
+/* Installs the signal handlers, opens the clients of Tidegate and runs the command. Returns the exit
+ * status. */
+static int connect_and_run(struct command *command)
+{
+    stop_status = command->once || command->verify || command->drop ? CLI_FAILED : CLI_OK;
+    signal(SIGPIPE, SIG_IGN);
+    signal(SIGINT, on_signal);
+    signal(SIGTERM, on_signal);
+    signal(SIGALRM, on_signal);
+    struct client_options options;
+    struct tg_errmsg msg = {0};
+    int rc = cli_client_options(&command->connect, &options);
+    if (rc == CLI_OK)
+        rc = client_open(&options, &command->client, &msg) == 0 &&
+                     client_open(&options, &command->reader, &msg) == 0
+                 ? run(command)
+                 : cli_failed(&msg);
+    identity_watch_close(command->identity_watch);
+    client_close(command->client);
+    client_close(command->reader);
+    return rc;
+}
+
 /* Joins the values of a repeated flag with commas. Returns the text in `joined`, or NULL without values. */
 static const char *join_values(const struct string_list *values, struct buf *joined)
 {
@@ -476,21 +499,7 @@ int main(int argc, char **argv)
     command.columns.as_text = join_values(&as_text, &text_columns);
     command.columns.as_null = join_values(&as_null, &null_columns);
     command.connect.db = args.items[1];
-    stop_status = command.once || command.verify || command.drop ? CLI_FAILED : CLI_OK;
-    signal(SIGPIPE, SIG_IGN);
-    signal(SIGINT, on_signal);
-    signal(SIGTERM, on_signal);
-    signal(SIGALRM, on_signal);
-    struct client_options options;
-    struct tg_errmsg msg = {0};
-    if ((rc = cli_client_options(&command.connect, &options)) == CLI_OK)
-        rc = client_open(&options, &command.client, &msg) == 0 &&
-                     client_open(&options, &command.reader, &msg) == 0
-                 ? run(&command)
-                 : cli_failed(&msg);
-    identity_watch_close(command.identity_watch);
-    client_close(command.client);
-    client_close(command.reader);
+    rc = connect_and_run(&command);
     free(command.url);
     buf_close(&text_columns);
     buf_close(&null_columns);
