@@ -17,8 +17,13 @@ static void check_again(const struct state *state)
     uint64_t index = 0;
     TG_CHECK(raft_fsm_encode_snapshot(state, 7, &bytes) == 0);
     state_init(&again);
-    TG_CHECK(raft_fsm_decode_snapshot(slice_of(bytes.data, bytes.len), &again, &index, NULL) == 0);
-    TG_CHECK(index == 7 && state_hash(&again) == state_hash(state));
+    const int err = raft_fsm_decode_snapshot(buf_slice(&bytes), &again, &index, NULL);
+    const bool has_retired_level =
+        state_is_formed(state) && state->feature_level < FEATURE_LEVEL_MIN;
+    if (has_retired_level) /* its records decode, but no coordinator may start from it */
+        TG_CHECK(err == TG_UNSUPPORTED);
+    else
+        TG_CHECK(err == 0 && index == 7 && state_hash(&again) == state_hash(state));
     state_close(&again);
     buf_close(&bytes);
 }
