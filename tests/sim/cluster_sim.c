@@ -11,6 +11,7 @@
 #include "tests/sim/fiber_pthread.h"
 #include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_check.h"
+#include "tests/sim/sim_check_copies.h"
 #include "tests/sim/sim_check_end.h"
 #include "tests/sim/sim_check_retention.h"
 #include "tests/sim/sim_client.h"
@@ -44,6 +45,7 @@ enum {
     COLLECT_US = 5 * 1000 * 1000,  /* time allowed for garbage collection */
     BALANCED_US = 4 * 1000 * 1000, /* time without a move; exceeds MOVE_IDLE_MS */
     REQUEST_US = 3 * 1000 * 1000,  /* time allowed for finding the leader */
+    COPIES_CHECK_US = 230 * 1000,
     WORK_STEP_US = 50 * 1000
 };
 
@@ -146,6 +148,15 @@ static void on_pause_timer(void *data)
     sim_world_after(&cluster->net.world, PAUSE_INTERVAL_US, on_pause_timer, cluster, NULL);
 }
 
+static void on_copies_timer(void *data)
+{
+    struct cluster *cluster = data;
+    if (cluster->net.settling && !cluster->net.keeps_precommits)
+        return;
+    sim_check_copies(&cluster->net);
+    sim_world_after(&cluster->net.world, COPIES_CHECK_US, on_copies_timer, cluster, NULL);
+}
+
 /* ---- phases ---- */
 
 static void cluster_open(struct cluster *cluster, const struct cluster_sim_options *options,
@@ -225,6 +236,8 @@ static void cluster_work(struct cluster *cluster)
 {
     const struct cluster_sim_options *options = cluster->net.options;
     struct sim_world *world = &cluster->net.world;
+    cluster->net.holds_precommits = cluster->net.keeps_precommits = options->long_precommits;
+    sim_world_after(world, COPIES_CHECK_US, on_copies_timer, cluster, NULL);
     sim_world_after(world, 1, on_load_timer, cluster, NULL);
     sim_world_after(world, 1, on_read_timer, cluster, NULL);
     sim_world_after(world, STATEMENT_US_MAX / 4, on_statement_timer, cluster, NULL);
@@ -299,6 +312,26 @@ static void cluster_recover(struct cluster *cluster)
         sim_net_fail(net, "%d s after the last fault, %s", RECOVER_US_MAX / 1000000, problem);
 }
 
+/* Repairs and moves must finish while the transactions are open. Their clients then get time to
+ * commit, before the abandoned ones time out. */
+static void cluster_end_precommits(struct cluster *cluster)
+{
+    struct sim_net *net = &cluster->net;
+    const uint64_t until = sim_faults_end_us(net) + SETTLE_US_MAX;
+    const char *problem;
+    do {
+        cluster_settle_step(cluster);
+        problem = cluster_has_joined(cluster) ? sim_check_precommit_waits(net)
+                                              : "a participant has not joined";
+    } while (problem != NULL && net->world.now_us < until);
+    sim_check_copies(net);
+    if (problem != NULL)
+        sim_net_fail(net, "%d s after the last fault, %s", SETTLE_US_MAX / 1000000, problem);
+    net->holds_precommits = false;
+    sim_world_run(&net->world, REQUEST_US);
+    net->keeps_precommits = false;
+}
+
 static void cluster_settle(struct cluster *cluster)
 {
     struct sim_world *world = &cluster->net.world;
@@ -307,6 +340,8 @@ static void cluster_settle(struct cluster *cluster)
     sim_nemesis_end(&cluster->nemesis);
     if (recovers)
         cluster_recover(cluster);
+    if (cluster->net.holds_precommits)
+        cluster_end_precommits(cluster);
     uint64_t until = world->now_us + SETTLE_US_MAX;
     while (world->now_us < until) {
         cluster_settle_step(cluster);
@@ -404,6 +439,7 @@ static void cluster_finish(struct cluster *cluster)
     }
     if (cluster_has_corruption(cluster))
         sim_net_fail(&cluster->net, "corruption is still being reported");
+    sim_check_copies(&cluster->net);
     cluster->net.result->moves = moves;
     cluster_wait_cleaned(cluster);
     cluster_read_all(cluster, true);

@@ -50,6 +50,7 @@ struct cluster_sim_options {
     bool small_knobs;     /* drawn by the seed; see common/base/knob.h */
     bool load_leases;     /* adds streams of small loads, which take a lease after the first */
     bool short_archive;   /* labels and archived records are kept for SIM_ARCHIVE_KEEP_MS */
+    bool long_precommits; /* they stay open until the faults have ended and been repaired */
     bool failing_archive; /* participant 1 cannot load into the archive table */
     unsigned mutant;      /* 0, or a deliberate bug that the checks must detect */
     const struct sim_script *script; /* may be NULL */
@@ -147,6 +148,8 @@ struct cluster_sim_result {
     uint64_t discarded_loads; /* that wrote under a lease, and then started over */
     uint64_t late_loads;      /* copies of a LOAD that were held back */
     uint64_t lasting_faults, steady_loads;
+    uint64_t checked_precommits; /* times that the disks of such a rowset were counted */
+    uint64_t late_commits;       /* with long_precommits: that succeeded after the faults */
     uint64_t lost_sectors, syncs;
     /* Total losses injected; declare-lost accepted and refused; tablet versions lost. */
     uint64_t data_losses, declared, declare_refused, lost_versions;

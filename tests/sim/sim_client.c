@@ -29,6 +29,7 @@ enum {
     SIM_CONDITION_PERMILLE = 100,
     SIM_STREAM_PERMILLE = 940, /* with load_leases: a stream of small loads continues */
     SIM_STREAM_US_MAX = 30 * 1000,
+    SIM_HOLD_PERMILLE = 600, /* with long_precommits: the commit waits for the end of the faults */
     SIM_RETRY_PERMILLE = 600
 };
 
@@ -43,6 +44,7 @@ struct sim_load {
     uint64_t request_hi, request_lo; /* the client's request key */
     bool renamed;                    /* MUTANT_DUPLICATE_LABEL: sends a different label */
     bool follows;                    /* another load, and so is small and plain */
+    bool is_held; /* see SIM_HOLD_PERMILLE */
     unsigned finishing;              /* commits and aborts in flight */
     struct sim_load *prev, *next;
 
@@ -412,6 +414,7 @@ static void load_on_finished(struct sim_load *load, int err, struct slice header
     struct msg_txn_2pc_reply reply;
     if (err == 0 && msg_txn_2pc_reply_decode(header, &reply) == 0 &&
         strcmp(reply.status, "Success") == 0) {
+        load->clients->net->result->late_commits += load->is_held && reported == OUTCOME_COMMITTED;
         if (reported == OUTCOME_COMMITTED)
             load_record_commit(load, reply.state);
         else
@@ -435,6 +438,11 @@ static void on_think_time_elapsed(void *data)
 {
     struct sim_load *load = data;
     enum sim_load_kind kind = load->history->kind;
+    if (load->is_held && load->clients->net->holds_precommits) {
+        sim_world_after(&load->clients->net->world, SIM_THINK_US_MAX, on_think_time_elapsed, load,
+                        NULL);
+        return;
+    }
     load->finishing = kind == SIM_RACE ? 2 : 1;
     if (kind == SIM_2PC || kind == SIM_RACE || kind == SIM_MULTI)
         load_2pc(load, "commit", on_commit);
@@ -442,10 +450,23 @@ static void on_think_time_elapsed(void *data)
         load_2pc(load, "abort", on_abort);
 }
 
+/* The commit that follows has a definite outcome even if the precommit has none. */
+static void on_precommit(void *data, int err, struct slice header)
+{
+    (void)err, (void)header;
+    on_think_time_elapsed(data);
+}
+
 static void load_finish(struct sim_load *load)
 {
     if (load->history->kind == SIM_ABANDONED) {
         load_end(load);
+        return;
+    }
+    load->is_held = load->clients->net->holds_precommits &&
+                    sim_world_chance(&load->clients->net->world, SIM_HOLD_PERMILLE);
+    if (load->is_held && load->history->kind == SIM_MULTI) {
+        load_2pc(load, "precommit", on_precommit);
         return;
     }
     sim_world_after(&load->clients->net->world,

@@ -34,6 +34,8 @@ enum {
     SNAPSHOT_TRAILING = 12
 };
 
+enum { PRECOMMIT_TIMEOUT_MS = 3000 };
+
 struct sim_coordinator {
     struct network network; /* must be first */
     struct sim_net *net;
@@ -305,6 +307,9 @@ void sim_coordinator_turn(struct sim_coordinator *coordinator)
         sim_start_timer(coordinator, 0, on_dead);
         return;
     }
+    if (coordinator->net->options->long_precommits)
+        coordinator->core.context.options.precommit_timeout_ms =
+            coordinator->net->keeps_precommits ? UINT32_MAX : PRECOMMIT_TIMEOUT_MS;
     if (coordinator->net->options->mutant == MUTANT_IGNORES_LEASE)
         coordinator->raft.proposer.lease_end_us = 0;
     mem_raft_run_callbacks(&coordinator->raft.raft);
@@ -409,7 +414,7 @@ static struct daemon_options daemon_options_of(uint64_t seed, const struct state
     static const uint64_t archive_after_ms[] = {0, 0, 200, 2000, 3600000, 0, 500};
     return (struct daemon_options){
         .publish_wait_ms = 300000,
-        .precommit_timeout_ms = 3000,
+        .precommit_timeout_ms = PRECOMMIT_TIMEOUT_MS,
         .replace_dead_ms = seed % 5 == 1 ? REPLACE_DEAD_MS : 0,
         .balance = true,
         /* Never with seed % 4 == 3, where only the scrubber may find corruption (cluster_sim.c). */

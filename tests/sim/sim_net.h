@@ -49,6 +49,8 @@ struct sim_net {
     bool settling;    /* neither random faults nor the random workload are running */
     uint64_t applied; /* the highest index that any coordinator has applied */
     uint64_t rebucket_at_us;
+    bool holds_precommits; /* clients do not commit their precommitted transactions yet */
+    bool keeps_precommits; /* those do not time out yet */
     uint64_t delay_us_min, delay_us_max;
     struct sim_node_fault faults[SIM_NODES];
     unsigned loss_permille;

@@ -273,6 +273,31 @@ static void test_load_leases(void **state)
     assert_true(leased > 0 && discarded > 0 && late > 0);
 }
 
+/* Seeds 2, 6, 18 and 22 wipe a participant, and the others move replicas. */
+static void test_long_precommits(void **state)
+{
+    static const uint64_t seeds[] = {2, 5, 6, 9, 18, 22};
+    uint64_t checked = 0, commits = 0, wipes = 0, moves = 0;
+    (void)state;
+    for (size_t i = 0; i < sizeof seeds / sizeof *seeds; i++) {
+        struct cluster_sim_options options = {.seed = seeds[i],
+                                              .span_us = SPAN_US,
+                                              .operations = OPERATIONS,
+                                              .inject_faults = true,
+                                              .long_precommits = true};
+        struct cluster_sim_result result;
+        cluster_sim_run(&options, &result);
+        if (result.failure[0] != '\0')
+            fail_msg("seed %lu: %s", seeds[i], result.failure);
+        checked += result.checked_precommits;
+        commits += result.late_commits;
+        wipes += result.wipes;
+        moves += result.moves;
+    }
+    print_message("%lu late commits, %lu rowsets checked, %lu wipes\n", commits, checked, wipes);
+    assert_true(checked > 0 && commits > 0 && wipes > 0 && moves > 0);
+}
+
 static void test_deterministic(void **state)
 {
     (void)state;
@@ -341,6 +366,7 @@ int main(void)
         cmocka_unit_test(test_load_jobs_and_read_leases),
         cmocka_unit_test(test_exports_and_reservations),
         cmocka_unit_test(test_load_leases),
+        cmocka_unit_test(test_long_precommits),
         cmocka_unit_test(test_deterministic),
         cmocka_unit_test(test_mutants_detected),
     };

@@ -61,7 +61,8 @@ _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
                                               .read_leases = seed % 19 >= 10,
                                               .small_knobs = seed % 41 >= 14,
                                               .load_leases = seed % 23 >= 17,
-                                              .short_archive = seed % 29 >= 20};
+                                              .long_precommits = seed % 59 % 3 == 1,
+.short_archive = seed % 29 >= 20};
         struct report report = {.seed = seed};
         cluster_sim_run(&options, &report.result);
         TG_CHECK(write(out, &report, sizeof report) == (ssize_t)sizeof report);
@@ -152,6 +153,8 @@ static void print_sum(const struct sum *sum, double seconds)
            all->statements);
     printf("progress: %lu lasting faults; %lu steady loads beside them or during repair\n",
            all->lasting_faults, all->steady_loads);
+    printf("precommits: %lu committed after the faults; the disks of %lu rowsets were counted\n",
+           all->late_commits, all->checked_precommits);
     printf("row pipelines: %lu on the loop (%lu into several tablets), %lu on a worker\n",
            all->loop_writes, all->spread_loop_writes, all->worker_writes);
     printf("compaction: %lu flushes, %lu merges, %lu corrupt runs (%lu discards); %lu rows "
