@@ -54,10 +54,8 @@ static void print_list(const struct json_value *data)
         print_node(node, width);
     if (client_json_uint(data, "tablets_moving") > 0)
         printf("Moving tablets: %" PRIu64 "\n", client_json_uint(data, "tablets_moving"));
-    if (client_json_uint(data, "moves_wait_for_txn") > 0)
-        printf("Old replicas are kept until transaction %" PRIu64
-               ", which predates the move, ends.\n",
-               client_json_uint(data, "moves_wait_for_txn"));
+    if (json_value_get(data, "moves_wait_reason") != NULL)
+        printf("Old replicas are kept: %.*s\n", MEMBER(data, "moves_wait_reason"));
     if (client_json_uint(data, "tablets_low") > 0)
         printf("Under-replicated tablets: %" PRIu64 "\n", client_json_uint(data, "tablets_low"));
 }

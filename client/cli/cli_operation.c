@@ -197,7 +197,8 @@ static void print_replication(const struct json_value *data)
            MEMBER(data, "replication_num"), MEMBER(data, "mode"), MEMBER(data, "tablets_changing"),
            MEMBER(data, "tablets"));
     if (client_json_uint(data, "waits_for_txn") != 0)
-        printf("the change waits for transaction %.*s\n", MEMBER(data, "waits_for_txn"));
+        printf("the change waits for transaction %.*s\n%.*s\n", MEMBER(data, "waits_for_txn"),
+               MEMBER(data, "wait_reason"));
 }
 
 static void print_events(const struct json_value *data)

@@ -41,6 +41,7 @@ enum { MESSAGE_VERSION = 2 };
     X(PUBLISH, 50, msg_publish_record, msg_publish_reply_record)                      \
     X(CLONE, 51, msg_clone_record, msg_clone_reply_record)                            \
     X(CLONE_BATCH, 58, msg_clone_batch_record, msg_clone_batch_reply_record)          \
+    X(CLONE_STAGED, 59, msg_clone_staged_record, msg_clone_staged_reply_record)       \
     X(ARCHIVE_PUT, 55, msg_archive_put_record, NULL)                                  \
     X(ARCHIVE_RANGE, 56, msg_archive_range_record, NULL)                              \
     X(TASK, 57, msg_task_record, msg_task_reply_record)                               \

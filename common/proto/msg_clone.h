@@ -108,6 +108,41 @@ MESSAGE_DECLARE(msg_clone_batch, MSG_CLONE_BATCH_FIELDS);
     F(LIST(RECORD(msg_clone_reply), count, CLONE_TABLETS_MAX), replies)
 MESSAGE_DECLARE(msg_clone_batch_reply, MSG_CLONE_BATCH_REPLY_FIELDS);
 
+/* ---- MSG_CLONE_STAGED: leader to participant; feature level 4 ---- */
+
+enum { CLONE_STAGED_MAX = 256 };
+
+/* The rows that one load of a precommitted transaction wrote to one tablet. */
+#define STAGED_ROWSET_FIELDS(F)   \
+    F(UINT(txn_id), txn)          \
+    F(UINT(table_id), table)      \
+    F(UINT(tablet_id), tablet)    \
+    F(UINT(rowset_id), rowset)    \
+    F(RAW(struct digest), digest) \
+    F(RECORD(clone_peer), source) /* node 0: only look for an intact local copy */
+RECORD_DECLARE(staged_rowset, STAGED_ROWSET_FIELDS);
+
+/* Asks the receiver to seal copies of the rowsets, without binding them. The first request with
+ * another round starts the work; repeats poll it. */
+#define MSG_CLONE_STAGED_FIELDS(F) \
+    F(UINT(node_id), node)         \
+    F(UINT(uint64_t), epoch)       \
+    F(UINT(uint64_t), round)       \
+    F(LIST(RECORD(staged_rowset), count, CLONE_STAGED_MAX), rowsets)
+MESSAGE_DECLARE(msg_clone_staged, MSG_CLONE_STAGED_FIELDS);
+
+enum staged_result {
+    STAGED_COPY_FAILED = 0,      /* another round may succeed */
+    STAGED_COPY_SEALED = 1,      /* the receiver has a durable copy, and has verified it */
+    STAGED_COPY_SOURCE_LACKS = 2 /* the source's copy is missing or corrupt */
+};
+
+/* One enum staged_result per rowset, or none while the round is running. Errors: TG_FENCED (wrong
+ * node or epoch), TG_BUSY (another round is running), TG_CLOSED. */
+#define MSG_CLONE_STAGED_REPLY_FIELDS(F) \
+    F(ARRAY(RANGE(uint8_t, 0, STAGED_COPY_SOURCE_LACKS), count, CLONE_STAGED_MAX), results)
+MESSAGE_DECLARE(msg_clone_staged_reply, MSG_CLONE_STAGED_REPLY_FIELDS);
+
 /* The first field of every request to a source. */
 #define CLONE_REF_FIELDS(F)                                                             \
     F(UINT(node_id), source) /* any other node fails with TG_FENCED */                  \
@@ -142,11 +177,11 @@ MESSAGE_DECLARE(msg_clone_list_reply, MSG_CLONE_LIST_REPLY_FIELDS);
 
 enum { CLONE_READ_BYTES_MAX = 1024 * 1024 };
 
-#define MSG_CLONE_READ_FIELDS(F)                                                   \
-    F(RECORD(clone_ref), ref)                                                      \
-    F(UINT(version_t), version) /* that binds the rowset; 0 for a part of a run */ \
-    F(UINT(rowset_id), rowset)                                                     \
-    F(RANGE(uint64_t, 0, INT64_MAX), offset)                                       \
+#define MSG_CLONE_READ_FIELDS(F)                                            \
+    F(RECORD(clone_ref), ref)                                               \
+    F(UINT(version_t), version) /* that binds the rowset; 0 if none does */ \
+    F(UINT(rowset_id), rowset)                                              \
+    F(RANGE(uint64_t, 0, INT64_MAX), offset)                                \
     F(RANGE(uint32_t, 0, CLONE_READ_BYTES_MAX), len)
 MESSAGE_DECLARE(msg_clone_read, MSG_CLONE_READ_FIELDS);
 

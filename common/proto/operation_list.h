@@ -325,7 +325,8 @@ OPERATION(COMPACT, 11, step, op_compact, .need = PRIV_ALTER,
     {{"ReplicationNum", "replication_num", RESULT_NUMBER}, {"Mode", "mode", RESULT_TEXT},         \
      {"Tablets", "tablets", RESULT_NUMBER},                                                       \
      {"TabletsChanging", "tablets_changing", RESULT_NUMBER},                                      \
-     {"WaitsForTransaction", "waits_for_txn", RESULT_NUMBER}}
+     {"WaitsForTransaction", "waits_for_txn", RESULT_NUMBER}, \
+     {"WaitReason", "wait_reason", RESULT_TEXT}}
 
 /* Its statement is ALTER TABLE. */
 OPERATION(REPLICATION_SET, 50, step, op_set_replication, .need = PRIV_ALTER,

@@ -16,6 +16,7 @@
 #include "coordinator/leader/membership/members_daemon.h"
 #include "coordinator/leader/replica/compare_daemon.h"
 #include "coordinator/leader/replica/move_daemon.h"
+#include "coordinator/leader/replica/precommit_daemon.h"
 #include "coordinator/leader/replica/repair_daemon.h"
 #include "coordinator/leader/retention/clean_daemon.h"
 #include "coordinator/leader/retention/recycle_daemon.h"
@@ -31,6 +32,7 @@ static const struct daemon_type *const daemon_types[] = {
     &txn_archiver,         /* moves finished transactions out of memory */
     &compare_daemon,       /* compares the rows of replicas */
     &repair_daemon,        /* clones what replicas lack */
+    &precommit_daemon,     /* copies the precommitted rowsets that replicas lack */
     &timeline_daemon,      /* summarizes and archives timelines */
     &expiry_daemon,        /* deletes old records from the archive */
     &job_daemon,           /* runs Routine Loads, Broker Loads and exports */

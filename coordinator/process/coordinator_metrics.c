@@ -38,16 +38,18 @@ static void count_tablets(struct coordinator *c, bool leads)
     for (uint64_t visited = 0; table != NULL && visited < STEP_TABLETS; table = table->hh.next) {
         for (uint32_t t = 0; t < table->tablet_count; t++) {
             const struct tablet *tablet = table->tablets[t];
-            unsigned usable = 0;
+            unsigned online = 0;
 
             c->counting.disputed += tablet->disputed;
             if (!leads || table->purged)
                 continue;
             for (unsigned i = 0; i < tablet->replica_count; i++)
-                usable += (tablet_healthy(tablet) >> i & 1) != 0 &&
-                          (all_online ||
-                           health_is_online(&c->core.health, tablet->replicas[i].node, now_ms));
-            c->counting.under_replicated += usable < tablet_replication(tablet);
+                if (all_online ||
+                    health_is_online(&c->core.health, tablet->replicas[i].node, now_ms))
+                    online |= 1u << i;
+            const unsigned usable = (unsigned)__builtin_popcount(online & tablet_healthy(tablet));
+            c->counting.under_replicated +=
+                __builtin_popcount(online & tablet_complete(tablet)) < tablet_replication(tablet);
             c->counting.without_quorum += table_is_live(table) &&
                                           usable < tablet_write_quorum(tablet) &&
                                           tablet_partition(tablet)->dropped == 0;

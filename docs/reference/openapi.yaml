@@ -2957,6 +2957,7 @@ components:
         tablets: {type: integer, format: int64}
         tablets_changing: {type: integer, format: int64}
         waits_for_txn: {type: integer, format: int64}
+        wait_reason: {type: string, description: Names that transaction and the command that aborts it}
     Transactions:
       type: object
       properties:
@@ -3199,6 +3200,7 @@ components:
         nodes: {type: array, items: {$ref: '#/components/schemas/Participant'}}
         tablets_moving: {type: integer, format: int64}
         moves_wait_for_txn: {type: [integer, 'null'], format: int64}
+        moves_wait_reason: {type: string, description: Names that transaction and the command that aborts it}
         tablets_low: {type: integer, format: int64, description: Under-replicated}
         replicas_behind: {type: integer, format: int64}
     Participant:

@@ -259,6 +259,28 @@ static void handle_clone(struct rpc_handlers *handlers, struct rpc_request *requ
     rpc_request_reply_take(request, 0, &header, &payload);
 }
 
+static void handle_clone_staged(struct rpc_handlers *handlers, struct rpc_request *request)
+{
+    struct msg_clone_staged message;
+    struct msg_clone_staged_reply reply;
+    struct buf header = BUF_INIT;
+    int err = msg_clone_staged_decode(rpc_request_header(request), &message);
+
+    if (err == 0) {
+        err = !is_current_identity(handlers, message.node, message.epoch) ? TG_FENCED
+              : handlers->cloner == NULL
+                  ? TG_CLOSED
+                  : cloner_request_staged(handlers->cloner, &message, &reply);
+        msg_clone_staged_close(&message);
+    }
+    if (err != 0) {
+        rpc_request_fail(request, err, tg_strerror(err));
+        return;
+    }
+    msg_clone_staged_reply_encode(&reply, &header);
+    rpc_request_reply_take(request, 0, &header, NULL);
+}
+
 static void on_clone_data(void *data, int err, struct buf *header, struct buf *payload)
 {
     struct response *response = data;
@@ -422,6 +444,9 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
         break;
     case MSG_CLONE_BATCH:
         handle_clone_batch(handlers, request);
+        break;
+    case MSG_CLONE_STAGED:
+        handle_clone_staged(handlers, request);
         break;
     case MSG_CLONE_LIST:
     case MSG_CLONE_LISTS:

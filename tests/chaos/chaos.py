@@ -7,7 +7,8 @@
 
 Each round creates tables, runs clients with up to three kinds of fault, heals the cluster, waits for
 repair while the clients continue, reads everything back and checks the history. Half of the tables
-are cleaned as fast as their feeds are consumed.
+are cleaned as fast as their feeds are consumed. Some precommitted transactions stay open until the
+repair has ended; with --features, every third round has those instead of the features.
 
 After a violation the exit status is 1 and the histories, logs and data are kept. Network and
 full-disk faults need root; --no-net runs without them."""
@@ -35,7 +36,7 @@ from ledger import purge, statement
 from nodes import Cluster
 from readers import FeedConsumer, Maintainer, Scanner, Watcher
 from schedule import KINDS, ExitMonitor, plan_rounds
-from writers import DB, DDL, Writer
+from writers import DB, DDL, Checkpointer, Writer
 
 # Statistics for which the total is the maximum over all rounds, not the sum.
 LARGEST = (
@@ -80,8 +81,10 @@ class Round:
         # The highest version requested for each hold. Nothing from the lowest on may expire.
         self.holds = {name: {"pull": 0, "whole": 0} for name in self.tables}
         self.savepoints = {name: [] for name in self.cleaned}  # (name, version), oldest first
+        # Precommitted transactions hold up rebucketings, drops and restores, which features need.
+        self.holds_precommits = not options.features or number % 3 == 1
         self.partitioned, self.features = [], None
-        if options.features:
+        if options.features and not self.holds_precommits:
             from lake_features import LakeFeatures  # slow to import
 
             self.partitioned = self.tables[1:3] if number % 2 else self.tables[::3]
@@ -126,6 +129,8 @@ class Round:
         for table in self.cleaned:
             clients.append(FeedConsumer(self, seed.random(), table, f"whole {table}"))
             clients.append(Maintainer(self, seed.random(), table))
+        if self.holds_precommits:
+            clients.append(Checkpointer(self, seed.random(), "checkpoints"))
         ended, calm = threading.Event(), threading.Event()
         guard = ExitMonitor(self.cluster, self.history, ended)
         nemeses = [

@@ -4,6 +4,7 @@
 Every load writes ROWS rows, spread over all buckets and tagged with the load's number, so counting
 reveals partial, lost and duplicated loads."""
 
+import contextlib
 import gzip
 import json
 import random
@@ -368,6 +369,42 @@ class Writer(threading.Thread):
             self.history.log(
                 p=self.name, type="info", f="violation", text=f"{op.kind} {op.label} was accepted"
             )
+
+
+class Checkpointer(Writer):
+    """Precommits before and during the faults, and commits only at the end of the round.
+
+    By then the round has waited for repairs and moves, which must not need this client."""
+
+    OPEN_MAX = 40
+
+    def run(self):
+        held = []
+        while not self.round.stop.is_set():
+            if len(held) < self.OPEN_MAX:
+                op = self.make("held")
+                with contextlib.suppress(wire.NoResponse):
+                    if self.precommit(op):
+                        held.append(op)
+            self.round.stop.wait(self.random.random() * 3)
+        for op in held:
+            self.settle(op, "commit")
+            self.history.count("precommits held across faults")
+            if not op.committed:
+                text = f"{op.label} was precommitted and could not be committed: {op.messages[-2:]}"
+                self.history.log(p=self.name, type="info", f="violation", text=text)
+
+    def precommit(self, op):
+        """Whether a load, or a transaction on two tables, is known to be precommitted."""
+        if self.random.random() < 0.7:
+            return self.load(op, self.table(), two_phase=True) == "success"
+        if not self.begin(op, 30):
+            return False
+        for table in self.random.sample(self.round.tables, 2):
+            if self.load(op, table, two_phase=True, more={"txn_id": op.txn}) != "success":
+                self.settle(op, "abort")
+                return False
+        return self.operate(op, "precommit").get("status") == "Success"
 
 
 def query_label(history, who, label, node):

@@ -393,7 +393,7 @@ def test_replication_follows_the_cluster_and_alter(cluster):
         c.add_participant()
         c.add_participant()
         wait_replication(c, 3)
-        assert c.sql("SHOW REPLICATION FROM t", "d")["data"] == [[3, "default", 2, 0, None]]
+        assert c.sql("SHOW REPLICATION FROM t", "d")["data"] == [[3, "default", 2, 0, None, None]]
         c.sql("ALTER TABLE t SET ('replication_num' = '1')", "d")
         output = tide.run("tidegate", "replication", "set", "d.u", 1, "--url", c.address())
         assert "replication_num 1 (fixed); " in output
@@ -528,19 +528,19 @@ def test_move_waits_for_open_transactions(cluster):
     c.wait_load_state("slow", "PREPARE")
     c.add_participant()
     admin(c, "decommission", 3)
-    # The old replicas must stay for every tablet the upload may still write to, and for the one
-    # with the precommitted row.
+    # The old replicas must stay for every tablet the upload may still write to. The precommitted
+    # row moves with its tablet.
     wait_until(
         "the move waits for a transaction",
         lambda: (
             nodes(c)[0][3]["waits_for_txn"] is not None
             and nodes(c)[0][4]["joining"] == 0
             and nodes(c)[0][4]["tablets"] == 2 * BUCKETS
-            and nodes(c)[0][3]["tablets"] == BUCKETS + 1
+            and nodes(c)[0][3]["tablets"] == BUCKETS
         ),
     )
     c.wait_repaired()
-    assert nodes(c)[0][3]["tablets"] == BUCKETS + 1
+    assert nodes(c)[0][3]["tablets"] == BUCKETS
     sock.sendall(rest)
     response = read_response(sock).json()
     assert response["Status"] == "Success", response["Message"]

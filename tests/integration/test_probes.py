@@ -149,9 +149,8 @@ def test_not_ready_while_a_transaction_lacks_it(cluster):
     with c.open_load("t") as finish:
         second.start()
         c.wait_repaired()
-        wait_unready(second, f"transaction {txn} ")
+        wait_unready(second, f"transaction {txn + 1} ")  # the precommitted one is copied instead
         c.commit(txn)
-        wait_unready(second, f"transaction {txn + 1} ")
         third.signal(signal.SIGTERM)  # too early, but the load has no quorum without it
         wait_until("it waits", lambda: "is writing to it" in third.log())
         assert finish(b"6\n").json()["Status"] == "Success"

@@ -6,16 +6,15 @@ These are rule 3 (lagging replicas do not count), rule 4 (a commit always finish
 
 import contextlib
 import functools
-import os
 import random
 import shutil
-import struct
 from pathlib import Path
 
 import pytest
 
 import background
 import tide
+from faults import corrupt_blocks
 from tide import wait_until
 
 BIG = 30000  # rows in big_body()
@@ -122,18 +121,6 @@ def start_fails(node, advice):
     status = node.wait_exit()
     assert advice in node.log(offset)
     return status
-
-
-def corrupt_blocks(node):
-    """Changes one byte in each run of LMDB overflow pages, leaving the B-trees intact."""
-    changed = 0
-    for name in "blocks-64k", "blocks-256k":
-        with Path(node.data, name, "data.mdb").open("r+b", buffering=0) as file:
-            data = file.read()
-            for at in range(2 * PAGE, len(data) - PAGE + 1, PAGE):
-                if struct.unpack_from("=Q2xH", data, at) == (at // PAGE, 4):  # number, P_OVERFLOW
-                    changed += os.pwrite(file.fileno(), bytes([data[at + 20] ^ 0x55]), at + 20)
-    assert changed
 
 
 # ---- missed loads ----

@@ -33,7 +33,7 @@ EXPORT_POINTS = [
     f"export.{step}" for step in ("loaded", "written", "committed", "confirmed", "hinted")
 ]
 # Points at which tests only hold a thread; see Node.hold in tide.py.
-HOLD_POINTS = ["recv.buffer_charged"]
+HOLD_POINTS = ["clone.staged_before_copy", "clone.staged_after_copy", "recv.buffer_charged"]
 # Actions that may only delay or fail a request: (name, action, node).
 NONFATAL = [
     ("part.rowset_written_before_fsync", "error", "participant"),

@@ -9,6 +9,7 @@ import shutil
 import struct
 import subprocess
 import time
+from pathlib import Path
 
 import tide
 
@@ -156,3 +157,15 @@ def drop_packets(addresses, directions=("sport", "dport"), except_from=()):
         yield
     finally:
         subprocess.run(["nft", "delete table inet tide"], check=True)
+
+
+def corrupt_blocks(node):
+    """Changes one byte in each run of LMDB overflow pages, leaving the B-trees intact."""
+    page, changed = 4096, 0
+    for name in "blocks-64k", "blocks-256k":
+        with Path(node.data, name, "data.mdb").open("r+b", buffering=0) as file:
+            data = file.read()
+            for at in range(2 * page, len(data) - page + 1, page):
+                if struct.unpack_from("=Q2xH", data, at) == (at // page, 4):  # number, P_OVERFLOW
+                    changed += os.pwrite(file.fileno(), bytes([data[at + 20] ^ 0x55]), at + 20)
+    assert changed

@@ -312,9 +312,8 @@ static void cluster_recover(struct cluster *cluster)
         sim_net_fail(net, "%d s after the last fault, %s", RECOVER_US_MAX / 1000000, problem);
 }
 
-/* Repairs and moves must finish while the transactions are open. Their clients then get time to
- * commit, before the abandoned ones time out. */
-static void cluster_end_precommits(struct cluster *cluster)
+/* Repairs and moves must finish while the precommitted transactions are open. */
+static void cluster_wait_precommits_repaired(struct cluster *cluster)
 {
     struct sim_net *net = &cluster->net;
     const uint64_t until = sim_faults_end_us(net) + SETTLE_US_MAX;
@@ -327,6 +326,23 @@ static void cluster_end_precommits(struct cluster *cluster)
     sim_check_copies(net);
     if (problem != NULL)
         sim_net_fail(net, "%d s after the last fault, %s", SETTLE_US_MAX / 1000000, problem);
+}
+
+/* Seeds without corruption or data loss first replace one disk after another. The clients then get
+ * time to commit, before the abandoned transactions time out. */
+static void cluster_end_precommits(struct cluster *cluster)
+{
+    struct sim_net *net = &cluster->net;
+    const bool replaces_disks = net->options->seed % 4 == 2 && !sim_net_loses_copies(net);
+    cluster_wait_precommits_repaired(cluster);
+    for (unsigned i = 0; replaces_disks && i < SIM_INITIAL_PARTICIPANTS; i++) {
+        if (!net->participant_present[i] || net->result->failure[0] != '\0')
+            continue;
+        net->result->wipes++;
+        sim_participant_wipe(&cluster->participants[i]);
+        sim_participant_start(&cluster->participants[i]);
+        cluster_wait_precommits_repaired(cluster);
+    }
     net->holds_precommits = false;
     sim_world_run(&net->world, REQUEST_US);
     net->keeps_precommits = false;

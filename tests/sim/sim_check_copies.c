@@ -134,9 +134,10 @@ static void check_tablet(const struct census *census, const struct tablet *table
             &census->net->participants[tablet->replicas[__builtin_ctz(slots)].node - 1], tablet->id,
             tablet->touched[count - 1]);
     if (disks < DISKS_MIN)
-        sim_net_fail(census->net,
-                     "the status of table %s is clean, but version %lu of tablet %lu is on %u disks",
-                     tablet->table->name, tablet->touched[count - 1], tablet->id, disks);
+        sim_net_fail(
+            census->net,
+            "the status of table %s is clean, but version %lu of tablet %lu is on %u disks",
+            tablet->table->name, tablet->touched[count - 1], tablet->id, disks);
 }
 
 void sim_check_copies(struct sim_net *net)
@@ -178,8 +179,8 @@ const char *sim_check_precommit_waits(const struct sim_net *net)
 {
     const struct sim_coordinator *leader = sim_coordinator_leader(net->coordinators);
 
-    if (leader == NULL)
-        return "there is no leader";
+    if (leader == NULL || !has_noticed_faults(net, leader))
+        return "no leader has the latest state";
     const struct state *state = sim_coordinator_state(leader);
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
         for (uint32_t i = 0; txn->state == TXN_PRECOMMITTED && i < txn->load_count; i++)
@@ -189,5 +190,9 @@ const char *sim_check_precommit_waits(const struct sim_net *net)
         if (state->participants.list[i].decommissioning &&
             move_replica_count(state, state->participants.list[i].node) > 0)
             return "a participant is not drained";
+    for (const struct tablet *tablet = state->catalog.lagging; tablet != NULL;
+         tablet = tablet->lagging_next)
+        if (!tablet->table->purged) /* an open transaction keeps the record of a purged table */
+            return "replicas still lag";
     return NULL;
 }

@@ -10,7 +10,7 @@
 /* Checks once, unless there is a fault that the leader cannot have noticed yet. Violations go to
  * sim_net_fail(). */
 void sim_check_copies(struct sim_net *net);
-/* Returns what still waits for the client of a precommitted transaction, or NULL. */
+/* Returns which repair or move has not finished beside the precommitted transactions, or NULL. */
 const char *sim_check_precommit_waits(const struct sim_net *net);
 
 #endif

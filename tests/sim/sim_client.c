@@ -44,7 +44,7 @@ struct sim_load {
     uint64_t request_hi, request_lo; /* the client's request key */
     bool renamed;                    /* MUTANT_DUPLICATE_LABEL: sends a different label */
     bool follows;                    /* another load, and so is small and plain */
-    bool is_held; /* see SIM_HOLD_PERMILLE */
+    bool is_held;                    /* see SIM_HOLD_PERMILLE */
     unsigned finishing;              /* commits and aborts in flight */
     struct sim_load *prev, *next;
 

@@ -273,10 +273,10 @@ static void test_load_leases(void **state)
     assert_true(leased > 0 && discarded > 0 && late > 0);
 }
 
-/* Seeds 2, 6, 18 and 22 wipe a participant, and the others move replicas. */
+/* Seed 2 replaces one disk after another, seed 5 moves replicas, and seed 46 loses data. */
 static void test_long_precommits(void **state)
 {
-    static const uint64_t seeds[] = {2, 5, 6, 9, 18, 22};
+    static const uint64_t seeds[] = {2, 5, 46};
     uint64_t checked = 0, commits = 0, wipes = 0, moves = 0;
     (void)state;
     for (size_t i = 0; i < sizeof seeds / sizeof *seeds; i++) {

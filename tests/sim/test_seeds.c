@@ -62,7 +62,7 @@ _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
                                               .small_knobs = seed % 41 >= 14,
                                               .load_leases = seed % 23 >= 17,
                                               .long_precommits = seed % 59 % 3 == 1,
-.short_archive = seed % 29 >= 20};
+                                              .short_archive = seed % 29 >= 20};
         struct report report = {.seed = seed};
         cluster_sim_run(&options, &report.result);
         TG_CHECK(write(out, &report, sizeof report) == (ssize_t)sizeof report);

@@ -114,22 +114,58 @@ static bool lacks_node(struct check *check, const struct txn_load *load)
     return false;
 }
 
-static bool writes_to_node(struct check *check, const struct txn_load *load)
+/* Whether the node lacks a rowset of a precommitted load that it can copy from a running replica. */
+static bool awaits_copy(struct check *check, const struct txn_load *load)
 {
+    const bool has_replica = summary_of(check, load->table)->has_replica;
+
+    for (uint32_t i = 0; has_replica && i < load->tablet_count; i++) {
+        const struct txn_load_tablet *part = &load->tablets[i];
+        const struct tablet *tablet = catalog_tablet(&check->state->catalog, part->tablet);
+        const struct replica *own = own_replica(check, tablet);
+
+        if (own == NULL || own->lagging || (part->sealed >> (own - tablet->replicas) & 1) != 0)
+            continue;
+        for (unsigned slots = part->sealed & tablet_all(tablet); slots != 0; slots &= slots - 1)
+            if (health_is_online(check->health, tablet->replicas[__builtin_ctz(slots)].node,
+                                 check->now_ms))
+                return true;
+    }
+    return false;
+}
+
+static bool is_repairable(const struct check *check, const struct txn *txn)
+{
+    return txn->state == TXN_PRECOMMITTED && state_has(check->state, FEATURE_PRECOMMIT_REPAIR);
+}
+
+/* Only repair is awaited for a precommitted transaction, so its age does not matter. */
+static bool delays_start(struct check *check, const struct txn *txn, const struct txn_load *load)
+{
+    if (is_repairable(check, txn))
+        return awaits_copy(check, load);
+    return check->elapsed_ms - txn->begin_elapsed_ms <= READY_TXN_AGE_MS_MAX &&
+           lacks_node(check, load);
+}
+
+static bool writes_to_node(struct check *check, const struct txn *txn, const struct txn_load *load)
+{
+    (void)txn;
     return load->state == LOAD_RUNNING && load->rowset < check->since &&
            summary_of(check, load->table)->has_replica;
 }
 
 /* The first open transaction, among those that can still commit, with a load that matches; or
  * NULL. */
-static const struct txn *find_txn(struct check *check, uint64_t age_ms_max,
-                                  bool (*matches)(struct check *, const struct txn_load *))
+static const struct txn *find_txn(struct check *check,
+                                  bool (*matches)(struct check *, const struct txn *,
+                                                  const struct txn_load *))
 {
     for (const struct txn *txn = check->state->txns.open.first; txn != NULL; txn = txn->next) {
-        if (txn->failed || check->elapsed_ms - txn->begin_elapsed_ms > age_ms_max)
+        if (txn->failed)
             continue;
         for (uint32_t i = 0; i < txn->load_count; i++)
-            if (matches(check, &txn->loads[i]))
+            if (matches(check, txn, &txn->loads[i]))
                 return txn;
     }
     return NULL;
@@ -147,10 +183,10 @@ static void check_ready(struct check *check, bool is_first)
                 "the leader has not reached it; check advertise_host, DNS and the RPC port");
     else if (health_is_full(check->health, check->node) || check_replicas(check) != 0 || !is_first)
         return;
-    else if ((txn = find_txn(check, READY_TXN_AGE_MS_MAX, lacks_node)) != NULL)
+    else if ((txn = find_txn(check, delays_start)) != NULL)
         tg_fail(&check->reason, TG_BUSY,
-                "transaction %" PRIu64 " was written without this node and has not finished",
-                txn->id);
+                "transaction %" PRIu64 " was written without this node and %s", txn->id,
+                is_repairable(check, txn) ? "is being copied to it" : "has not finished");
 }
 
 /* Whether a tablet has its quorum only with this node, and a repair is about to change that. */
@@ -180,7 +216,7 @@ static void check_needed(struct check *check)
         check->since = 0; /* the loads that begin meanwhile need it too */
     else if (check->now_ms < health_find(check->health, check->node)->chosen_until_ms)
         tg_fail(&check->reason, TG_BUSY, "requests may still be on their way to it");
-    else if ((txn = find_txn(check, UINT64_MAX, writes_to_node)) != NULL)
+    else if ((txn = find_txn(check, writes_to_node)) != NULL)
         tg_fail(&check->reason, TG_BUSY, "transaction %" PRIu64 " is writing to it", txn->id);
 }
 

@@ -31,11 +31,12 @@ static void add_tablet(struct table_health *health, const struct tablet *tablet,
                        const struct participant_sets *sets)
 {
     const unsigned healthy = tablet_healthy(tablet);
-    struct node_set all = {0}, unwritable = {0};
-    uint32_t readable = 0, writable = 0;
+    const unsigned complete = tablet_complete(tablet);
+    struct node_set all = {0}, unwritable = {0}, unusable = {0};
+    uint32_t readable = 0, writable = 0, usable = 0;
 
     if (!sets->has_any && !tablet->disputed &&
-        __builtin_popcount(healthy) >= MAX(tablet->table->replication, tablet_replication(tablet)))
+        __builtin_popcount(complete) >= MAX(tablet->table->replication, tablet_replication(tablet)))
         return;
     for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
         const int index = participants_index(sets->participants, tablet->replicas[slot].node);
@@ -44,11 +45,14 @@ static void add_tablet(struct table_health *health, const struct tablet *tablet,
         const uint32_t at = (uint32_t)index;
         const bool reads = (healthy >> slot & 1) != 0 && !node_set_has(&sets->offline, at);
         const bool writes = reads && !node_set_has(&sets->full, at);
+        const bool is_usable = writes && (complete >> slot & 1) != 0;
 
         node_set_put(&all, at, true);
         node_set_put(&unwritable, at, !writes);
+        node_set_put(&unusable, at, !is_usable);
         readable += reads;
         writable += writes;
+        usable += is_usable;
     }
     const bool fails =
         writable < tablet_write_quorum(tablet) && tablet_partition(tablet)->dropped == 0;
@@ -56,8 +60,8 @@ static void add_tablet(struct table_health *health, const struct tablet *tablet,
         add(&health->unreadable, &all);
     if (fails)
         add(&health->without_quorum, &unwritable);
-    else if (writable < tablet->table->replication)
-        add(&health->under_replicated, &unwritable);
+    else if (usable < tablet->table->replication)
+        add(&health->under_replicated, &unusable);
     if (tablet->disputed)
         add(&health->disputed, &all);
 }

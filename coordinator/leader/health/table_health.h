@@ -26,8 +26,9 @@ struct tablet_defect {
 struct table_health {
     struct tablet_defect unreadable;     /* no replica is healthy and online */
     struct tablet_defect without_quorum; /* too few of those have space */
-    struct tablet_defect
-        under_replicated; /* it has a quorum, but fewer such replicas than it should */
+    /* It has a quorum, but fewer such replicas than it should. One that lacks precommitted rows does
+     * not count. */
+    struct tablet_defect under_replicated;
     struct tablet_defect disputed;
 };
 /* Visits all tablets of the table. Those of dropped partitions are at worst under-replicated, because

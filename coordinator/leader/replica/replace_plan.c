@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "coordinator/machine/state/move.h"
+#include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/recycle_bin.h"
 
 static bool is_known(const struct participants *participants, const char *uuid)
@@ -122,6 +123,16 @@ static unsigned copies_of(const struct tablet *tablet, node_id node, bool is_emp
     return tablet_healthy(tablet) | (is_empty && slot >= 0 ? 1u << slot : 0);
 }
 
+static int fail_last_seal(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
+{
+    const struct precommit_phrases phrases = precommit_phrases_of(&state->catalog, txn);
+
+    return tg_fail(msg, TG_CONFLICT,
+                   "no running participant has its rows of %s; %s ends that transaction, but loses "
+                   "its rows",
+                   phrases.name, phrases.abort);
+}
+
 int replace_check_copies(const struct state *state, node_id node, bool is_empty,
                          const struct health *health, uint64_t now_ms, struct tg_errmsg *msg)
 {
@@ -135,9 +146,7 @@ int replace_check_copies(const struct state *state, node_id node, bool is_empty,
                            tablet->id, tablet->table->name, recycle_hint(tablet->table));
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
         if (has_last_seal(state, txn, node, health, now_ms))
-            return tg_fail(msg, TG_CONFLICT,
-                           "no running participant has its rows of transaction [%" PRIu64 "]",
-                           txn->id);
+            return fail_last_seal(state, txn, msg);
     return 0;
 }
 

@@ -61,6 +61,10 @@ PROBLEM(tables_without_quorum, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables lack a majority of healthy replicas with disk space, so their loads fail.",
     "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?}Lagging replicas catch up by themselves.",
     "runbook.md#participant-down")
+PROBLEM(precommitted_rows_lost, CRITICAL, 0, "TidegateTabletsUnderReplicated",
+    "No participant has some of the rows of these precommitted transactions, so their commits fail. Their tables are not affected.",
+    "If a participant has just rejoined with a directory that has the rows, wait until it is repaired. Otherwise abort each transaction, which loses the rest of its rows too, and load them all again from their source: `tidegate txn abort --db {db} --txn {name}`",
+    "runbook.md#precommitted-rows-lost")
 PROBLEM(tables_overloaded, CRITICAL, 0, "TidegateLoadsDelayed",
     "Compaction of these tables is too far behind, so their loads wait and may be refused.",
     "Compaction needs twice disk_reserve_bytes free. If it has that, send fewer loads or less data, or add participants.",

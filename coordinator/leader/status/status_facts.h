@@ -36,7 +36,8 @@ struct object_facts {
     uint32_t buckets; /* to recommend */
     char partition[NAME_BYTES];
     /* Transactions and jobs only. */
-    char *name; /* owned: an id or a name */
+    char *name;         /* owned: an id or a name */
+    bool has_lost_rows; /* it is precommitted, and one of its rowsets has no copy */
     uint64_t open_s, unpublished_s;
     bool is_paused, is_retrying, is_lossy, has_failed;
     uint64_t lag; /* in messages */

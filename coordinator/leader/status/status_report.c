@@ -175,6 +175,7 @@ static void judge_object(struct report *report, const struct object_facts *objec
                       object, &health->under_replicated.participants);
     add_object_if(report, health->disputed.tablets > 0, PROBLEM_replicas_differ, object,
                   &health->disputed.participants);
+    add_object_if(report, object->has_lost_rows, PROBLEM_precommitted_rows_lost, object, NULL);
     add_object_if(report, object->is_overloaded, PROBLEM_tables_overloaded, object, NULL);
     add_object_if(report, object->is_at_txn_limit, PROBLEM_too_many_transactions, object, NULL);
     add_object_if(report, object->lacks_participants, PROBLEM_too_few_participants, object, NULL);

@@ -16,6 +16,7 @@
 #include "coordinator/leader/replica/repair_daemon.h"
 #include "coordinator/leader/replica/replace_plan.h"
 #include "coordinator/leader/txn/backpressure.h"
+#include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/rebucket.h"
 
 enum {
@@ -352,7 +353,9 @@ static void collect_txns(struct status_source *source, const struct state *state
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next) {
         const uint64_t age_s = seconds_since(txn->begin_elapsed_ms, elapsed_ms);
 
-        if (age_s > STATUS_OPEN_S && !rebucket_owns(txn))
+        if (txn->state == TXN_PRECOMMITTED && precommit_find_lost(txn) != NULL)
+            add_txn(source, &state->catalog, txn, (struct object_facts){.has_lost_rows = true});
+        else if (age_s > STATUS_OPEN_S && !rebucket_owns(txn))
             add_txn(source, &state->catalog, txn, (struct object_facts){.open_s = age_s});
     }
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {

@@ -177,6 +177,7 @@ void command_print(const struct command *command, struct buf *out)
 }
 
 RECORD_DEFINE(replica_step, REPLICA_STEP_FIELDS, );
+RECORD_DEFINE(precommit_copy, PRECOMMIT_COPY_FIELDS, );
 
 struct command replica_step_command(const struct replica_step *step)
 {
@@ -300,6 +301,7 @@ bool command_changes_past_reads(const struct command *command)
     case COMMAND_LOAD:
     case COMMAND_LOAD_FAILED:
     case COMMAND_TXN_PRECOMMIT:
+    case COMMAND_PRECOMMIT_COPIES:
     case COMMAND_TXN_COMMIT:
     case COMMAND_TXN_ABORT:
     case COMMAND_TXN_VISIBLE:

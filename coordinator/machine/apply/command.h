@@ -493,6 +493,20 @@ enum { REPLICA_STEPS_MAX = 256 };
 RECORD_DECLARE(replica_step, REPLICA_STEP_FIELDS);
 #define COMMAND_STEPS_FIELDS(F) F(LIST(RECORD(replica_step), count, REPLICA_STEPS_MAX), list)
 
+/* PRECOMMIT_COPIES records that replicas have sealed rowsets of precommitted transactions, or have
+ * lost them. An entry is skipped unless its transaction is PRECOMMITTED and both epochs are
+ * current. */
+#define PRECOMMIT_COPY_FIELDS(F)                         \
+    F(UINT(txn_id), txn)                                 \
+    F(UINT(rowset_id), rowset)                           \
+    F(UINT(tablet_id), tablet)                           \
+    F(UINT(uint64_t), placement_epoch) /* its table's */ \
+    F(UINT(node_id), node)                               \
+    F(UINT(uint64_t), epoch) /* the node's */            \
+    F(BOOL, is_sealed)
+RECORD_DECLARE(precommit_copy, PRECOMMIT_COPY_FIELDS);
+#define COMMAND_COPIES_FIELDS(F) F(LIST(RECORD(precommit_copy), count, CLONE_STAGED_MAX), list)
+
 /* ---- Load jobs (see docs/guide/jobs.md) ---- */
 
 /* LOAD_JOB_ALTER replaces the paused job that has the same id and generation. LOAD_JOB_IMPORT adds
@@ -692,6 +706,8 @@ RECORD_DECLARE(replica_step, REPLICA_STEP_FIELDS);
         X(TABLET_REPLICATION, 197, replication, apply_tablet_replication, 2)                       \
     BODY(steps, COMMAND_STEPS_FIELDS, )                                                            \
         X(REPLICA_STEPS, 233, steps, apply_replica_steps, 3)                                       \
+    BODY(copies, COMMAND_COPIES_FIELDS, )                                                          \
+        X(PRECOMMIT_COPIES, 64, copies, apply_precommit_copies, 4)                                 \
     BODY(move, COMMAND_MOVE_FIELDS, )                                                              \
         X(REPLICA_ADD, 52, move, apply_replica_add, 1)                                             \
         X(REPLICA_REMOVE, 53, move, apply_replica_remove, 1)

@@ -93,6 +93,7 @@ void load_leases_end_after(struct state *state, const struct command *command, b
     case COMMAND_LOAD_DONE:
     case COMMAND_LOAD_FAILED:
     case COMMAND_TXN_PRECOMMIT:
+    case COMMAND_PRECOMMIT_COPIES:
     case COMMAND_TXN_COMMIT:
     case COMMAND_TXN_ABORT:
     case COMMAND_TXN_VISIBLE:

@@ -34,7 +34,7 @@ static void clear_bits(struct txn *txn, tablet_id tablet, unsigned slot)
 }
 
 /* Discards the seals and confirmations of a slot, so that its next replica does not inherit
- * them. */
+ * them. The caller zeroes the replica, and with it the count of its precommitted rowsets. */
 static void clear_slot(struct state *state, const struct tablet *tablet, unsigned slot)
 {
     for (struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)

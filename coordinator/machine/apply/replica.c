@@ -9,6 +9,7 @@
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/archive_table.h"
+#include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/replica.h"
 
 static int find_replica(const struct state *state, tablet_id id, node_id node,
@@ -152,6 +153,35 @@ int apply_replicas_compared(struct state *state, const struct command_compared *
             replica_mark_diverged(&state->catalog, tablet, &tablet->replicas[i]);
     }
     txn_finish_all_complete(state);
+    return 0;
+}
+
+/* ---- Precommitted rowsets (rule 33: a precommit is repaired like a commit) ---- */
+
+/* The node's epoch rules out a report about a disk that has since been replaced. The placement epoch
+ * rules out one about a replica that has since moved away, even if it has moved back. */
+static void record_copy_state(struct state *state, const struct precommit_copy *copy)
+{
+    const struct txn *txn = txn_table_find(&state->txns, copy->txn);
+    if (txn == NULL || txn->state != TXN_PRECOMMITTED ||
+        !participants_is_current(&state->participants, copy->node, copy->epoch))
+        return;
+    struct txn_load *load = txn_find_load(txn, copy->rowset);
+    if (load == NULL || txn_load_part(load, copy->tablet) == NULL)
+        return;
+    struct tablet *tablet = catalog_tablet(&state->catalog, copy->tablet);
+    const int slot = tablet_slot(tablet, copy->node);
+    if (slot >= 0 && tablet->table->placement_epoch == copy->placement_epoch)
+        precommit_set_sealed(txn, &load->tablets[txn_load_seek(load, tablet->id)], tablet,
+                             (unsigned)slot, copy->is_sealed);
+}
+
+int apply_precommit_copies(struct state *state, const struct command_copies *command,
+                           struct apply_result *result)
+{
+    (void)result;
+    for (uint32_t i = 0; i < command->count; i++)
+        record_copy_state(state, &command->list[i]);
     return 0;
 }
 

@@ -8,6 +8,7 @@
 #include "coordinator/machine/apply/txn_conflict.h"
 #include "coordinator/machine/apply/txn_precheck.h"
 #include "coordinator/machine/apply/txn_transition.h"
+#include "coordinator/machine/state/precommit.h"
 
 static int check_target(const struct txn *txn, const struct command_finish *command,
                         struct apply_result *result)
@@ -78,20 +79,19 @@ static int check_loads(const struct txn *txn, struct tg_errmsg *msg)
     return check_loads_done(txn, msg);
 }
 
-/* Every rowset must still have at least one sealed copy. */
-static int check_copies(const struct txn *txn, struct tg_errmsg *msg)
+/* Every rowset must still have at least one sealed copy. Connectors take "is already" and "not
+ * found" after the id for success, so the message must have neither. */
+static int check_copies(const struct catalog *catalog, const struct txn *txn, struct tg_errmsg *msg)
 {
-    for (uint32_t i = 0; i < txn->load_count; i++) {
-        const struct txn_load *load = &txn->loads[i];
-        for (uint32_t j = 0; j < load->tablet_count; j++) {
-            if (load->tablets[j].sealed == 0)
-                return tg_fail(msg, TG_QUORUM,
-                               "every copy of the rows that transaction [%" PRIu64
-                               "] wrote to tablet %" PRIu64 " is lost; it can only be aborted",
-                               txn->id, load->tablets[j].tablet);
-        }
-    }
-    return 0;
+    const struct txn_load_tablet *lost = precommit_find_lost(txn);
+    if (lost == NULL)
+        return 0;
+    const struct precommit_phrases phrases = precommit_phrases_of(catalog, txn);
+    return tg_fail(msg, TG_QUORUM,
+                   "cannot commit %s: every copy of its rows in tablet %" PRIu64
+                   " of table %s is lost; abort it with %s, and load all its rows again",
+                   phrases.name, lost->tablet, catalog_tablet(catalog, lost->tablet)->table->name,
+                   phrases.abort);
 }
 
 /* Only the job knows whether all its objects are loaded. */
@@ -173,7 +173,7 @@ int txn_check_commit(const struct state *state, const struct txn *txn,
     if (err == 0 && txn->state == TXN_PREPARE)
         err = txn_check_quorum(state, txn, msg);
     if (err == 0)
-        err = check_copies(txn, msg);
+        err = check_copies(&state->catalog, txn, msg);
     if (err == 0)
         err = txn_check_conflicts(state, txn, msg);
     if (err == 0)

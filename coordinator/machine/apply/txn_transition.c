@@ -15,6 +15,7 @@
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/state/auto_increment.h"
 #include "coordinator/machine/state/partitions.h"
+#include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/replica.h"
 
 struct txn *txn_create(struct state *state, txn_id id, struct database *database, const char *label,
@@ -42,6 +43,7 @@ void txn_set_precommitted(struct state *state, struct txn *txn)
     txn->state_seq = state->seq;
     txn->precommit_elapsed_ms = state->elapsed_ms;
     txn->precommit_us = state_take_time(state);
+    precommit_count(&state->catalog, txn);
 }
 
 /* The rowsets must follow, in the order of their loads. */
@@ -152,6 +154,7 @@ void txn_set_committed(struct state *state, struct txn *txn, const struct reques
 {
     TG_CHECK(!txn->failed && txn->publish_count == 0);
     TG_CHECK(txn_state_can_transition(txn->state, TXN_COMMITTED));
+    precommit_uncount(&state->catalog, txn);
     txn->state = TXN_COMMITTED;
     txn->state_seq = state->seq;
     txn->commit_elapsed_ms = state->elapsed_ms;
@@ -442,6 +445,7 @@ void txn_set_aborted(struct state *state, struct txn *txn, const struct request_
                      const char *reason)
 {
     TG_CHECK(txn_state_can_transition(txn->state, TXN_ABORTED));
+    precommit_uncount(&state->catalog, txn);
     txn->state = TXN_ABORTED;
     txn->state_seq = state->seq;
     txn->visible_us = state_take_time(state);
@@ -495,11 +499,10 @@ static void clear_seals(const struct state *state, struct txn_list *list, node_i
         for (uint32_t i = 0; i < txn->load_count; i++) {
             struct txn_load *load = &txn->loads[i];
             for (uint32_t j = 0; j < load->tablet_count; j++) {
-                const struct tablet *tablet =
-                    catalog_tablet(&state->catalog, load->tablets[j].tablet);
+                struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[j].tablet);
                 int slot = tablet != NULL ? tablet_slot(tablet, node) : -1;
                 if (slot >= 0)
-                    load->tablets[j].sealed &= (uint8_t) ~(1u << slot);
+                    precommit_set_sealed(txn, &load->tablets[j], tablet, (unsigned)slot, false);
             }
         }
         for (uint32_t i = 0; i < txn->publish_count; i++) {

@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/codec/msgpack.h"
+#include "coordinator/machine/state/precommit.h"
 
 enum { TABLE_PARTS = 7 };
 
@@ -85,6 +86,7 @@ static void decode_txn(struct cursor *cursor, struct state *state, struct txn_li
     if (strip)
         txn_strip(txn);
     txn_list_append(list, txn);
+    precommit_count(&state->catalog, txn);
     for (uint32_t i = 0; i < txn->table_count; i++)
         catalog_table_ref(catalog_table_by_id(&state->catalog, txn->tables[i].table));
     struct database *database = catalog_stored_database(&state->catalog, txn->db);

@@ -408,7 +408,8 @@ bool catalog_has_lagging(const struct catalog *catalog, node_id node)
     for (const struct tablet *tablet = catalog->lagging; tablet != NULL;
          tablet = tablet->lagging_next) {
         int slot = tablet_slot(tablet, node);
-        if (slot >= 0 && tablet->replicas[slot].lagging)
+        /* A purged table is never repaired, and a precommit can keep its record for days. */
+        if (slot >= 0 && tablet->replicas[slot].lagging && !tablet->table->purged)
             return true;
     }
     return false;
@@ -661,6 +662,15 @@ uint8_t tablet_healthy(const struct tablet *tablet)
         if (tablet->replicas[i].node != 0 && !tablet->replicas[i].lagging)
             healthy |= 1u << i;
     return (uint8_t)healthy;
+}
+
+uint8_t tablet_complete(const struct tablet *tablet)
+{
+    unsigned slots = tablet_healthy(tablet);
+    for (unsigned i = 0; i < tablet->replica_count; i++)
+        if (tablet->replicas[i].precommitted < tablet->precommitted)
+            slots &= ~(1u << i);
+    return (uint8_t)slots;
 }
 
 uint8_t tablet_joining(const struct tablet *tablet)

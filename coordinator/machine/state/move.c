@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Preconditions for removing replicas and participants. */
 #include "coordinator/machine/state/move.h"
+#include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/recycle_bin.h"
 
 #include <inttypes.h>
@@ -25,8 +26,9 @@ static bool find_copies(const struct txn_load *load, const struct tablet *tablet
     return part != NULL;
 }
 
-/* True if removing the slot would leave the load with too few copies or targets. */
-static bool load_needs(const struct txn_load *load, const struct tablet *tablet, unsigned slot)
+/* True if removing the slot would leave the load with fewer than `needed` copies or targets. */
+static bool load_needs(const struct txn_load *load, const struct tablet *tablet, unsigned slot,
+                       unsigned needed)
 {
     unsigned bit = 1u << slot, slots = 0;
     if (!find_copies(load, tablet, &slots) || (slots & bit) == 0)
@@ -34,7 +36,16 @@ static bool load_needs(const struct txn_load *load, const struct tablet *tablet,
     /* Its participant still counts seals for the quorum in its plan. */
     if (load->state == LOAD_RUNNING && load->rowset < tablet->lowered_at)
         return true;
-    return count(slots & tablet_healthy(tablet) & ~bit) < tablet_replication(tablet);
+    return count(slots & tablet_healthy(tablet) & ~bit) < (int)needed;
+}
+
+/* A precommitted load needs no more copies than a committed one. */
+static unsigned copies_needed(const struct state *state, const struct txn *txn,
+                              const struct tablet *tablet, unsigned slot)
+{
+    return txn->state == TXN_PRECOMMITTED && state_has(state, FEATURE_PRECOMMIT_REPAIR)
+               ? move_healthy_needed(tablet, slot)
+               : tablet_replication(tablet);
 }
 
 const struct txn *move_blocker(const struct state *state, const struct tablet *tablet,
@@ -42,7 +53,7 @@ const struct txn *move_blocker(const struct state *state, const struct tablet *t
 {
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
         for (uint32_t i = 0; i < txn->load_count; i++)
-            if (load_needs(&txn->loads[i], tablet, slot))
+            if (load_needs(&txn->loads[i], tablet, slot, copies_needed(state, txn, tablet, slot)))
                 return txn;
     return NULL;
 }
@@ -97,15 +108,15 @@ static int check_copies(const struct state *state, const struct txn *txn, node_i
         for (uint32_t j = 0; j < txn->loads[i].tablet_count; j++) {
             const struct txn_load_tablet *part = &txn->loads[i].tablets[j];
             const struct tablet *tablet = catalog_tablet(&state->catalog, part->tablet);
-            if (tablet != NULL && depends_on(tablet, part->sealed, node) &&
-                (part->sealed >> tablet_slot(tablet, node) & 1) != 0)
-                return tg_fail(
-                    msg, TG_REFUSED,
-                    "participant %u has the only copy of the rows that transaction [%" PRIu64
-                    "] wrote to tablet %" PRIu64
-                    "; start the participant and commit the transaction, or abort that, which "
-                    "discards its rows",
-                    node, txn->id, tablet->id);
+            if (tablet == NULL || !depends_on(tablet, part->sealed, node) ||
+                (part->sealed >> tablet_slot(tablet, node) & 1) == 0)
+                continue;
+            const struct precommit_phrases phrases = precommit_phrases_of(&state->catalog, txn);
+            return tg_fail(msg, TG_REFUSED,
+                           "participant %u has the only copy of the rows that %s wrote to tablet "
+                           "%" PRIu64 "; start the participant, or run %s, which loses the "
+                           "transaction's rows",
+                           node, phrases.name, tablet->id, phrases.abort);
         }
     return 0;
 }

@@ -8,6 +8,7 @@
 #include "coordinator/leader/health/table_health.h"
 #include "coordinator/leader/replica/replace_plan.h"
 #include "coordinator/machine/state/move.h"
+#include "coordinator/machine/state/precommit.h"
 #include "coordinator/serve/ops/op_call.h"
 #include "sql/parser/variables.h"
 
@@ -21,7 +22,7 @@ struct node_counts {
 
 struct tablet_counts {
     uint64_t moving;           /* with a surplus or joining replica */
-    uint64_t under_replicated; /* with fewer healthy replicas than replication_num */
+    uint64_t under_replicated; /* with fewer complete replicas than replication_num */
     txn_id blocker;            /* transaction that delays a move, or 0 */
 };
 
@@ -36,7 +37,7 @@ static void count_replicas(const struct state *state, struct node_counts *by_nod
         bool surplus = __builtin_popcount(tablet_all(tablet)) > tablet_replication(tablet);
         counts->moving += surplus || tablet_joining(tablet) != 0;
         counts->under_replicated +=
-            __builtin_popcount(tablet_healthy(tablet)) < tablet_replication(tablet);
+            __builtin_popcount(tablet_complete(tablet)) < tablet_replication(tablet);
         for (unsigned i = 0; i < tablet->replica_count; i++) {
             const struct replica *replica = &tablet->replicas[i];
             int index = participants_index(&state->participants, replica->node);
@@ -141,6 +142,13 @@ int op_nodes(const struct op_call *call, struct json_writer *out, struct tg_errm
         json_writer_null(out);
     json_member_uint(out, "tablets_low", counts.under_replicated);
     json_member_uint(out, "replicas_behind", state->catalog.lagging_count);
+    if (counts.blocker != 0) {
+        struct tg_errmsg reason;
+
+        precommit_explain_wait(&state->catalog, txn_table_find(&state->txns, counts.blocker),
+                               &reason);
+        json_member_str(out, "moves_wait_reason", reason.text);
+    }
     json_writer_object_end(out);
     return 0;
 }

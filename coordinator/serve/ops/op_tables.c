@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "coordinator/leader/health/table_health.h"
+#include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/replication.h"
 #include "coordinator/serve/ops/op_call.h"
 
@@ -20,7 +21,8 @@ static void print_replicas(const struct op_call *call, const struct table *table
 
         if (tablet_partition(tablet)->dropped == 0)
             largest = MAX(largest, replica_reports_peak(&health->reports, tablet));
-        under_replicated += __builtin_popcount(tablet_healthy(tablet)) < tablet_replication(tablet);
+        under_replicated +=
+            __builtin_popcount(tablet_complete(tablet)) < tablet_replication(tablet);
         for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
             const struct replica *replica = &tablet->replicas[slot];
 
@@ -100,6 +102,7 @@ static int list_replication(const struct op_call *call, struct result *out, stru
 {
     const struct table *table = NULL;
     const struct txn *blocker = NULL;
+    struct tg_errmsg reason;
     int err = op_find_table(call, &table, msg);
 
     if (err != 0)
@@ -111,6 +114,9 @@ static int list_replication(const struct op_call *call, struct result *out, stru
     result_uint(out, table->tablet_count);
     result_uint(out, replication_count_changing(table));
     result_uint_or_null(out, blocker != NULL ? blocker->id : 0);
+    if (blocker != NULL)
+        precommit_explain_wait(&op_state(call)->catalog, blocker, &reason);
+    result_text(out, blocker != NULL ? reason.text : NULL);
     return 0;
 }
 

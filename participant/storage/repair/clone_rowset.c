@@ -192,6 +192,14 @@ static int verify_remote(struct fetch *f)
     return err != 0 || digest_equal(&digest, &f->rowset->digest) ? err : fail_digest(f);
 }
 
+int clone_rowset_verify_source(struct clone_tablet *clone, const struct publish_bind *entry,
+                               uint32_t index, struct tg_errmsg *msg)
+{
+    struct fetch f = fetch_of(clone, entry, index, msg);
+
+    return fetch_close(&f, verify_remote(&f));
+}
+
 static int drop_local(struct fetch *f)
 {
     int err = rowset_drop_one(f->clone->store, f->entry->txn, f->clone->request.tablet,

@@ -20,6 +20,10 @@ int clone_rowsets_fetch(struct clone_tablet *clone, const struct publish_bind *e
 /* Ensures that the rowset is sealed locally with the expected digest. */
 int clone_rowset_stage(struct clone_tablet *clone, const struct publish_bind *entry, uint32_t index,
                        struct tg_errmsg *msg);
+/* Reads the source's whole copy without storing it. clone_peer_lacks tells from the result whether that
+ * copy is missing or corrupt. */
+int clone_rowset_verify_source(struct clone_tablet *clone, const struct publish_bind *entry,
+                               uint32_t index, struct tg_errmsg *msg);
 /* Replaces the local copy, even a bound one, once the source's has proved to be intact. */
 int clone_rowset_replace(struct clone_tablet *clone, const struct publish_bind *entry,
                          uint32_t index, struct tg_errmsg *msg);

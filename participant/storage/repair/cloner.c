@@ -11,6 +11,7 @@
 #include "common/base/hash.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
+#include "participant/storage/repair/clone_staged.h"
 #include "participant/storage/repair/tablet_verify.h"
 
 enum work_state { WORK_QUEUED, WORK_RUNNING, WORK_FINISHED };
@@ -33,6 +34,7 @@ struct work {
     enum work_priority priority;
     uint64_t round; /* as the current leader knows it */
     uint64_t finished_ms;
+    bool awaits_staged;        /* the running round of MSG_CLONE_STAGED has its tablet */
     struct clone_tablet clone; /* belongs to a worker while it runs */
     struct msg_clone_reply reply;
     UT_hash_handle hh;
@@ -48,6 +50,16 @@ struct worker {
     struct work *works[CLONE_TABLETS_MAX];
 };
 
+/* The latest round of MSG_CLONE_STAGED. While it runs, only its thread uses `clone` and `reply`. */
+struct staged_work {
+    struct thread_pool_item item;
+    bool is_running;
+    struct msg_clone_staged request; /* owned */
+    bool skipped[CLONE_STAGED_MAX];  /* a clone of the tablet was there first */
+    struct clone_tablet clone;
+    struct msg_clone_staged_reply reply;
+};
+
 struct cloner {
     struct cloner_options options;
     struct throttle throttle;
@@ -57,6 +69,7 @@ struct cloner {
     pthread_mutex_t lock; /* protects everything below */
     struct work *works;   /* by tablet; iterates in the order of queueing */
     struct worker workers[WORKERS];
+    struct staged_work staged;
     struct unfinished {
         tablet_id tablet;
         uint64_t expires_ms;
@@ -88,6 +101,14 @@ static void init_clone(struct cloner *cloner, struct clone_tablet *clone)
     clone->stop = &cloner->stop;
 }
 
+static bool is_copying_staged(const struct staged_work *staged, tablet_id tablet)
+{
+    for (uint32_t i = 0; staged->is_running && i < staged->request.count; i++)
+        if (staged->request.rowsets[i].tablet == tablet && !staged->skipped[i])
+            return true;
+    return false;
+}
+
 /* Returns NULL if the table is full of unfinished rounds. */
 static struct work *add_work(struct cloner *cloner, const struct msg_clone *message)
 {
@@ -102,6 +123,7 @@ static struct work *add_work(struct cloner *cloner, const struct msg_clone *mess
     }
     work = tg_must_calloc(1, sizeof *work);
     work->tablet = message->tablet;
+    work->awaits_staged = is_copying_staged(&cloner->staged, message->tablet);
     init_clone(cloner, &work->clone);
     work->clone.request = *message;
     if (!clone_tablet_can_share(message) ||
@@ -117,6 +139,8 @@ static bool can_take(const struct cloner *cloner, const struct worker *worker,
     const ptrdiff_t index = worker - cloner->workers;
     const node_id source = work->clone.request.source;
 
+    if (work->awaits_staged)
+        return false;
     if (index < ALONE_WORKERS)
         return work->clone.stage == CLONE_ALONE && worker->count == 0 &&
                (index < CLONER_THREADS ||
@@ -231,6 +255,61 @@ int cloner_request(struct cloner *cloner, const struct msg_clone *message,
     memset(reply, 0, sizeof *reply);
     cloner_request_all(cloner, message, 1, reply);
     return reply->state == CLONE_RUNNING ? reply->err : 0;
+}
+
+/* ---- rowsets of precommitted transactions ---- */
+
+static void run_staged(void *data)
+{
+    struct cloner *cloner = data;
+    struct staged_work *staged = &cloner->staged;
+
+    init_clone(cloner, &staged->clone);
+    clone_staged_run(&staged->clone, &staged->request, staged->skipped, staged->reply.results);
+    staged->reply.count = staged->request.count;
+    atomic_fetch_add(&cloner->totals.bytes, atomic_load(&staged->clone.bytes));
+    pthread_mutex_lock(&cloner->lock);
+    staged->is_running = false;
+    for (struct work *work = cloner->works; work != NULL; work = work->hh.next)
+        work->awaits_staged = false;
+    start_workers(cloner);
+    pthread_mutex_unlock(&cloner->lock);
+}
+
+/* Requires the lock. */
+static int start_staged(struct cloner *cloner, const struct msg_clone_staged *message)
+{
+    struct staged_work *staged = &cloner->staged;
+
+    msg_clone_staged_close(&staged->request);
+    *staged = (struct staged_work){.item = {.run = run_staged, .data = cloner}};
+    record_copy(msg_clone_staged_record, message, &staged->request);
+    for (uint32_t i = 0; i < message->count; i++) {
+        const struct work *work;
+
+        HASH_FIND(hh, cloner->works, &message->rowsets[i].tablet, sizeof(tablet_id), work);
+        staged->skipped[i] = work != NULL && work->state != WORK_FINISHED;
+    }
+    staged->is_running = thread_pool_submit(cloner->pool, &staged->item) == 0;
+    return staged->is_running ? 0 : TG_CLOSED;
+}
+
+int cloner_request_staged(struct cloner *cloner, const struct msg_clone_staged *message,
+                          struct msg_clone_staged_reply *reply)
+{
+    const struct staged_work *staged = &cloner->staged;
+    int err = 0;
+
+    memset(reply, 0, sizeof *reply);
+    pthread_mutex_lock(&cloner->lock);
+    if (atomic_load(&cloner->stop))
+        err = TG_CLOSED;
+    else if (staged->request.round != message->round || staged->request.epoch != message->epoch)
+        err = staged->is_running ? TG_BUSY : start_staged(cloner, message);
+    else if (!staged->is_running)
+        *reply = staged->reply;
+    pthread_mutex_unlock(&cloner->lock);
+    return err;
 }
 
 /* ---- interrupted snapshot clones ---- */
@@ -440,8 +519,9 @@ struct cloner *cloner_open(const struct cloner_options *options)
 {
     struct cloner *c = tg_must_calloc(1, sizeof *c);
     const struct thread_pool_options pool_options = {.threads_min = CLONER_THREADS,
-                                                     .threads_max = WORKERS,
-                                                     .queue_max = WORKERS,
+                                                     .threads_max =
+                                                         WORKERS + 1, /* and run_staged */
+                                                     .queue_max = WORKERS + 1,
                                                      .on_idle = on_idle,
                                                      .data = c};
 
@@ -464,6 +544,7 @@ void cloner_close(struct cloner *cloner)
     expire_unfinished(cloner, UINT64_MAX);
     while (cloner->works != NULL)
         remove_work(cloner, cloner->works);
+    msg_clone_staged_close(&cloner->staged.request);
     throttle_close(&cloner->throttle);
     pthread_mutex_destroy(&cloner->lock);
     free(cloner);

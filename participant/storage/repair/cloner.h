@@ -43,6 +43,10 @@ int cloner_request(struct cloner *cloner, const struct msg_clone *message,
  * returns errors there. The replies are otherwise zeroed by the caller. */
 void cloner_request_all(struct cloner *cloner, const struct msg_clone *messages, uint32_t count,
                         struct msg_clone_reply *replies);
+/* Starts a round of MSG_CLONE_STAGED, or reports its results. Borrows the message and does not block.
+ * Clones of its tablets wait for the round. Errors: TG_BUSY (another round is running), TG_CLOSED. */
+int cloner_request_staged(struct cloner *cloner, const struct msg_clone_staged *message,
+                          struct msg_clone_staged_reply *reply);
 /* Whether a clone of the tablet was requested at or after since_ms (monotonic). Errs towards true
  * if the history has overflowed. */
 bool cloner_requested_since(struct cloner *cloner, tablet_id tablet, uint64_t since_ms);

@@ -170,11 +170,19 @@ static void test_transactions_delay_only_the_start_and_not_for_good(void **state
     struct fixture *f = *state;
     const struct apply_result load = begin(f, "a");
 
-    precommit(f, &load, 1);
     assert_none(beat(f, 1, PHASE_SERVING));
     state_builder_elapse(&f->b, READY_TXN_AGE_MS_MAX);
     assert_reason(beat(f, 1, PHASE_STARTING), "without this node");
     state_builder_elapse(&f->b, 1);
+    assert_none(beat(f, 1, PHASE_STARTING));
+
+    /* Precommitted rows are awaited at any age, but only while they can be copied. */
+    precommit(f, &load, 1);
+    assert_reason(beat(f, 1, PHASE_STARTING), "is being copied");
+    assert_none(beat(f, 1, PHASE_SERVING));
+    f->now_ms += 2 * f->health.lease_ms;
+    beat(f, 1, PHASE_STARTING);
+    health_probed(&f->health, 1, true, f->now_ms);
     assert_none(beat(f, 1, PHASE_STARTING));
 }
 

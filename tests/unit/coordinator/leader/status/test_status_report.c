@@ -145,6 +145,7 @@ static void expect_problems_of_objects(void)
     CASE((o->in_recycle_bin = o->is_for_admins = true, o->health.without_quorum = defect),
          FINE " recycle_bin_under_replicated");
     CASE(o->health.disputed = defect, FINE " replicas_differ");
+    CASE(o->has_lost_rows = true, FINE " precommitted_rows_lost");
     CASE(o->is_overloaded = true, "partial working tables_overloaded");
     CASE(o->is_at_txn_limit = true, "partial working too_many_transactions");
     CASE(o->lacks_participants = true, FINE " too_few_participants");

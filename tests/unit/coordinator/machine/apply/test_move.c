@@ -351,7 +351,7 @@ static void test_drop_only_copy_of_open_transaction_fails(void **state)
     assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "one", false, false), 0);
     assert_int_equal(drop(b, 1), 0);
     assert_int_equal(drop(b, 2), TG_REFUSED);
-    assert_non_null(strstr(b->last.msg.text, "abort that, which discards its rows"));
+    assert_non_null(strstr(b->last.msg.text, "which loses the transaction's rows"));
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_ABORT, txn), 0);
     assert_int_equal(drop(b, 2), 0);
 }

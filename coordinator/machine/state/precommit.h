@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The copies of precommitted rows (rule 33: a precommit is repaired like a commit).
+ *
+ * A precommitted rowset belongs to no version, so a replica can be healthy without it. Which
+ * replicas have it is recorded only in txn_load_tablet.sealed. So that the status need not visit the
+ * transactions, each tablet counts its precommitted rowsets, and each replica counts those that it
+ * has sealed; see tablet_complete. The counts are derived, and not in snapshots. */
+#ifndef TG_COORDINATOR_MACHINE_STATE_PRECOMMIT_H
+#define TG_COORDINATOR_MACHINE_STATE_PRECOMMIT_H
+
+#include "coordinator/machine/state/catalog.h"
+#include "coordinator/machine/state/txn.h"
+
+/* Returns a rowset of the open transaction that no replica has any more, or NULL. */
+const struct txn_load_tablet *precommit_find_lost(const struct txn *txn);
+
+/* Phrases for the messages about an open transaction. */
+struct precommit_phrases {
+    char name[64 + NAME_BYTES + LABEL_BYTES]; /* transaction [7] (database d, label l) */
+    char abort[64 + NAME_BYTES];              /* `tidegate txn abort --db d --txn 7` */
+};
+struct precommit_phrases precommit_phrases_of(const struct catalog *catalog, const struct txn *txn);
+/* Says why a move or a change of replication waits for the open transaction, and what ends the
+ * wait. */
+void precommit_explain_wait(const struct catalog *catalog, const struct txn *txn,
+                            struct tg_errmsg *msg);
+
+/* ---- Modification, for coordinator/machine/apply and coordinator/machine/snapshot ---- */
+
+/* Adds the transaction's rowsets to the counts, or removes them. Both do nothing unless it is
+ * PRECOMMITTED, so call them after it has entered that state and before it leaves it. */
+void precommit_count(struct catalog *catalog, const struct txn *txn);
+void precommit_uncount(struct catalog *catalog, const struct txn *txn);
+/* Records whether the replica has `part`, which is a rowset of the unfinished transaction in the
+ * replica's tablet. Keeps the counts right. */
+void precommit_set_sealed(const struct txn *txn, struct txn_load_tablet *part,
+                          struct tablet *tablet, unsigned slot, bool is_sealed);
+
+#endif
