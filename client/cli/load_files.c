@@ -477,7 +477,7 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
     err = destination_begin(d);
     if (err == 0)
         return run_transaction(job);
-    if (err != TG_EXISTS || (err = destination_check_loaded(d)) != 0)
+    if (err != TG_EXISTS || (err = destination_check_loaded(d, options->label == NULL)) != 0)
         return err;
     if (options->label == NULL) /* only a derived label says what the input was */
         printf("Already loaded (label %s). To load it again, give a new --label.\n", d->label);

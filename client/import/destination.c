@@ -163,32 +163,6 @@ int destination_created_us(struct destination *d, uint64_t *created_us)
     return err;
 }
 
-/* Finds the newest instant that matches. TG_NOT_FOUND if there is none. */
-static int find_instant(struct destination *d, const char *filter, uint64_t *version,
-                        uint64_t *completed_us)
-{
-    char route[QUERY_BYTES];
-    int len = snprintf(route, sizeof route, "_timeline?limit=1&%s", filter);
-
-    for (;;) {
-        const struct json_value *data;
-        int err = call(d, "GET", d->table, route, &data);
-
-        if (err != 0)
-            return err;
-        const struct json_value *instant = json_value_at(json_value_get(data, "instants"), 0);
-        struct slice cursor = json_value_text(json_value_get(data, "next_cursor"));
-        bool found = instant != NULL;
-        *version = client_json_uint(instant, "version");
-        *completed_us = client_json_uint(instant, "completed_us");
-        if (cursor.len > 0)
-            snprintf(route + len, sizeof route - (size_t)len, "&cursor=%.*s", (int)cursor.len,
-                     (const char *)cursor.data);
-        if (found || cursor.len == 0)
-            return found ? 0 : TG_NOT_FOUND;
-    }
-}
-
 int destination_check_unrestored(struct destination *d)
 {
     if (!d->is_from_backup)
@@ -199,43 +173,27 @@ int destination_check_unrestored(struct destination *d)
                    d->table, d->label);
 }
 
-int destination_check_loaded(struct destination *d)
+int destination_check_loaded(struct destination *d, bool is_derived)
 {
-    static const char *const undoing[] = {"restore", "replacecommit", "revert"};
-    char filter[4 * LABEL_BYTES + 16] = "label=";
-    uint64_t version, loaded_us, later, later_us;
-    size_t len = strlen(filter);
+    struct buf target = BUF_INIT;
+    const struct json_value *data;
 
-    for (const char *c = d->label; *c != '\0'; c++) /* a LIKE pattern */
-        len +=
-            (size_t)snprintf(filter + len, sizeof filter - len, "%s%c", *c == '_' ? "%5C" : "", *c);
-    int err = find_instant(d, filter, &version, &loaded_us);
-    if (err == TG_NOT_FOUND)
-        return tg_fail(
-            &d->msg, TG_REFUSED,
-            "label %s was used, but not by a load into this table; choose another --label, "
-            "unless this input was loaded with other files, or restored from a backup",
-            d->label);
-    for (size_t i = 0; err == 0 && loaded_us > 0 && i < sizeof undoing / sizeof *undoing; i++) {
-        /* The label of a revert ends with the version that it undoes. One that failed has made none. */
-        const bool by_label = strcmp(undoing[i], "revert") == 0;
-
-        if (by_label)
-            snprintf(filter, sizeof filter, "label=revert.%%25.%" PRIu64 "&from=%" PRIu64, version,
-                     loaded_us + 1);
-        else
-            snprintf(filter, sizeof filter, "action=%s&from=%" PRIu64, undoing[i], loaded_us + 1);
-        err = find_instant(d, filter, &later, &later_us);
-        if (err == 0 && (!by_label || later != 0))
-            return tg_fail(
-                &d->msg, TG_REFUSED,
-                "nothing was loaded: label %s was used by version %" PRIu64
-                ", and stays taken although version %" PRIu64
-                " (%s) may have removed its rows; to load this input, give a new --label",
-                d->label, version, later, undoing[i]);
-        err = err == TG_NOT_FOUND ? 0 : err;
-    }
-    return err;
+    client_target(&target, d->db, NULL, "get_load_state");
+    buf_printf(&target, "?label=%s&table=", d->label);
+    client_url_encode(d->table, &target);
+    int err = client_call(d->client, "GET", buf_cstr(&target), &data, &d->msg);
+    buf_close(&target);
+    if (err == TG_REFUSED && d->msg.cause == CAUSE_OLD_LABEL && is_derived)
+        return 0;
+    if (err == 0 && !slice_equal_str(json_value_text(data), "FINISHED"))
+        err =
+            tg_fail(&d->msg, TG_REFUSED,
+                    "a leader of an earlier release cannot tell whether the table has the rows of "
+                    "label %s; check the table, or finish the upgrade",
+                    d->label);
+    return err != 0
+               ? tg_wrap(&d->msg, err, "nothing was loaded, because the label has committed before")
+               : 0;
 }
 
 static int two_phase(struct destination *d, const char *headers)

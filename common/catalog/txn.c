@@ -25,6 +25,11 @@ bool txn_state_is_final(enum txn_state state)
     return state == TXN_VISIBLE || state == TXN_ABORTED;
 }
 
+bool txn_state_is_committed(enum txn_state state)
+{
+    return state == TXN_COMMITTED || state == TXN_VISIBLE;
+}
+
 const char *txn_state_name(enum txn_state state)
 {
     switch (state) {

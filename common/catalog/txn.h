@@ -21,8 +21,9 @@ enum txn_state {
  *                       └──── abort, failure, timeout ──▶ ABORTED ◀─ abort, timeout ─ PRECOMMITTED
  */
 bool txn_state_can_transition(enum txn_state from, enum txn_state to);
-bool txn_state_is_final(enum txn_state state);    /* VISIBLE, ABORTED */
-const char *txn_state_name(enum txn_state state); /* "PRECOMMITTED" */
+bool txn_state_is_final(enum txn_state state);     /* VISIBLE, ABORTED */
+bool txn_state_is_committed(enum txn_state state); /* COMMITTED, VISIBLE */
+const char *txn_state_name(enum txn_state state);  /* "PRECOMMITTED" */
 /* Doris's ExistingJobStatus: RUNNING, PRECOMMITTED, FINISHED. */
 const char *txn_state_job_status(enum txn_state state);
 

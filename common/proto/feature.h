@@ -20,6 +20,8 @@ enum feature {
     FEATURE_VACANT_REPLICAS = 4,
     /* The rowsets of precommitted transactions are copied to the replicas that lack them. */
     FEATURE_PRECOMMIT_REPAIR = 4,
+    /* Committed labels are kept beyond label_keep_s, and restores and reverts beyond the horizon. */
+    FEATURE_LABEL_HISTORY = 4,
     /* The errors that a failed rebucketing stores in the state say what their remedies cost. */
     FEATURE_REWORDED_ERRORS = 4,
 };

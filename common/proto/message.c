@@ -2,6 +2,10 @@
 /* Record layouts of all RPCs, with the checks that span several fields. */
 #include "common/proto/message.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "common/base/time_text.h"
 #include "common/proto/msg_admin.h"
 #include "common/proto/msg_archive.h"
 #include "common/proto/msg_clone.h"
@@ -293,6 +297,21 @@ void msg_txn_begin_reply_init(struct msg_txn_begin_reply *reply)
     schema_init(&reply->schema);
 }
 
+void stored_load_describe(const struct stored_load *stored, struct tg_errmsg *msg)
+{
+    char time[TIME_TEXT_SIZE], version[48] = "";
+
+    if (stored->time_us == 0)
+        return;
+    time_text_print(stored->time_us, time);
+    if (stored->version != 0)
+        snprintf(version, sizeof version, " as version %" PRIu64, stored->version);
+    tg_fail(msg, msg->cause, "%s It stored %" PRIu64 " row%s (%" PRIu64 " bytes)%s at %s.",
+            msg->text, stored->rows, stored->rows == 1 ? "" : "s", stored->bytes, version, time);
+}
+
+PART_DEFINE(stored_load, STORED_LOAD_FIELDS);
+PART_DEFINE(committed_table, COMMITTED_TABLE_FIELDS);
 MESSAGE_DEFINE(msg_txn_begin, MSG_TXN_BEGIN_FIELDS);
 PART_DEFINE(load_plan_tablet, LOAD_PLAN_TABLET_FIELDS, .validate = validate_load_plan_tablet);
 PART_DEFINE(load_plan_node, LOAD_PLAN_NODE_FIELDS);

@@ -9,7 +9,7 @@
 /* The comments name the fields that each kind uses. */
 enum query_kind {
     QUERY_STATEMENT = 1,  /* text: the statement; db: the default database, or "" */
-    QUERY_LOAD_STATE = 2, /* db, label */
+    QUERY_LOAD_STATE = 2, /* db, label; table, or "" */
     QUERY_CANCEL = 3,     /* db, label */
     QUERY_SCHEMA = 4,     /* db, table */
     QUERY_COUNT = 5,      /* db, table */

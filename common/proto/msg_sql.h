@@ -169,7 +169,8 @@ RECORD_DECLARE(sql_column, SQL_COLUMN_FIELDS);
     F(ADDED(INT(int32_t)), cause)                   /* of err */                                   \
     /* With any rows or error. Unless zero, these replace those of the session. */                 \
     F(ADDED(RECORD(read_set)), reads)                                                              \
-    F(ADDED(UINT(uint64_t)), snapshot_us)
+    F(ADDED(UINT(uint64_t)), snapshot_us)                                                          \
+    F(ADDED(UINT(version_t)), version) /* that a write has committed, or 0 */
 MESSAGE_DECLARE(msg_sql_reply, MSG_SQL_REPLY_FIELDS);
 
 /* Takes the first of the notes, if there is one. */

@@ -67,9 +67,21 @@ RECORD_DECLARE(load_plan_tablet, LOAD_PLAN_TABLET_FIELDS);
     F(CHARS(ADDRESS_BYTES), rpc)
 RECORD_DECLARE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
 
-/* The load plan. Errors: TG_LABEL_EXISTS (txn and state identify the label's owner), TG_NOT_FOUND
- * (database or table), TG_LIMIT, TG_FENCED (stale epoch); when joining, also TG_TXN_NOT_FOUND,
- * TG_TXN_STATE and TG_TXN_ABORTED. */
+/* What an earlier transaction with the same label has stored. All zero if that is unknown, as for a
+ * label from a backup. */
+#define STORED_LOAD_FIELDS(F)                                         \
+    F(UINT(version_t), version) /* 0 if it is about several tables */ \
+    F(UINT(uint64_t), time_us)                                        \
+    F(UINT(uint64_t), rows)                                           \
+    F(UINT(uint64_t), bytes) /* received */
+RECORD_DECLARE(stored_load, STORED_LOAD_FIELDS);
+
+/* Appends a sentence about `stored` to the message, unless nothing is known. */
+void stored_load_describe(const struct stored_load *stored, struct tg_errmsg *msg);
+
+/* The load plan. Errors: TG_LABEL_EXISTS (txn and state identify the label's owner), TG_EXISTS (the
+ * label has committed, but this load is no retry), TG_NOT_FOUND (database or table), TG_LIMIT,
+ * TG_FENCED (stale epoch); when joining, also TG_TXN_NOT_FOUND, TG_TXN_STATE and TG_TXN_ABORTED. */
 #define MSG_TXN_BEGIN_REPLY_FIELDS(F)                                                             \
     F(UINT(txn_id), txn)                                                                          \
     F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)                                          \
@@ -97,7 +109,8 @@ RECORD_DECLARE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
     F(ADDED(BOOL), must_scan_keys) /* for AUTO_INCREMENT keys that the leader does not know of */ \
     F(ADDED(RECORD(log_point)), applied)                                                          \
     F(ADDED(UINT(version_t)),                                                                     \
-      pending) /* the table's last committed version, unless it is visible */
+      pending) /* the table's last committed version, unless it is visible */                     \
+    F(ADDED(RECORD(stored_load)), stored) /* with TG_LABEL_EXISTS */
 MESSAGE_DECLARE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */
@@ -209,23 +222,30 @@ MESSAGE_DECLARE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
 
 /* ---- MSG_TXN_2PC: a client's _stream_load_2pc request ---- */
 
-#define MSG_TXN_2PC_FIELDS(F)                                                        \
-    /* A random 128-bit idempotency key. */                                          \
-    F(UINT(uint64_t), request_hi)                                                    \
-    F(UINT(uint64_t), request_lo)                                                    \
-    F(CHARS(NAME_BYTES), db)                                                         \
-    F(CHARS(32), operation)      /* begin, precommit, commit or abort */             \
-    F(CHARS(64), txn_text)       /* the txn_id header as received; "" if absent */   \
-    F(CHARS(LABEL_BYTES), label) /* "" if absent */                                  \
-    F(CHARS(NAME_BYTES), user)                                                       \
-    F(UINT(uint64_t), timeout_ms)                 /* for begin; 0 for the default */ \
-    F(UINT(uint64_t), wait_visible_ms)            /* for commit */                   \
-    F(ADDED(RECORD(commit_condition)), condition) /* for commit */                   \
-    /* For begin: a participant without which it cannot commit, or 0. */             \
-    F(ADDED(UINT(node_id)), node)                                                    \
-    F(ADDED(UINT(uint64_t)), epoch)                                                  \
-    F(ADDED(RECORD(read_set)), reads) /* for commit */
+#define MSG_TXN_2PC_FIELDS(F)                                                         \
+    /* A random 128-bit idempotency key. */                                           \
+    F(UINT(uint64_t), request_hi)                                                     \
+    F(UINT(uint64_t), request_lo)                                                     \
+    F(CHARS(NAME_BYTES), db)                                                          \
+    F(CHARS(32), operation)      /* begin, precommit, commit or abort */              \
+    F(CHARS(64), txn_text)       /* the txn_id header as received; "" if absent */    \
+    F(CHARS(LABEL_BYTES), label) /* "" if absent */                                   \
+    F(CHARS(NAME_BYTES), user)                                                        \
+    F(UINT(uint64_t), timeout_ms)                 /* for begin; 0 for the default */  \
+    F(UINT(uint64_t), wait_visible_ms)            /* for commit */                    \
+    F(ADDED(RECORD(commit_condition)), condition) /* for commit */                    \
+    /* For begin: a participant without which it cannot commit, or 0. */              \
+    F(ADDED(UINT(node_id)), node)                                                     \
+    F(ADDED(UINT(uint64_t)), epoch)                                                   \
+    F(ADDED(RECORD(read_set)), reads)  /* for commit */                               \
+    F(ADDED(CHARS(NAME_BYTES)), table) /* for begin: one that it will write, or "" */ \
+    F(ADDED(BOOL), wants_tables)       /* in the reply, which must then be closed */
 MESSAGE_DECLARE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
+
+#define COMMITTED_TABLE_FIELDS(F) \
+    F(CHARS(NAME_BYTES), name)    \
+    F(UINT(version_t), version)
+RECORD_DECLARE(committed_table, COMMITTED_TABLE_FIELDS);
 
 #define MSG_TXN_2PC_REPLY_FIELDS(F)                                                             \
     F(CHARS(32), status) /* "Success", "ANALYSIS_ERROR", ... */                                 \
@@ -236,7 +256,10 @@ MESSAGE_DECLARE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
     F(ADDED(RECORD(log_point)), applied)                                                        \
     F(ADDED(INT(int32_t)), cause) /* of a failure */                                            \
     /* If reads.is_locked: for each of reads.tables, the version that the commit made, or 0. */ \
-    F(ADDED(ARRAY(UINT(version_t), version_count, READ_SET_TABLES_MAX)), versions)
+    F(ADDED(ARRAY(UINT(version_t), version_count, READ_SET_TABLES_MAX)), versions)              \
+    F(ADDED(RECORD(stored_load)), stored) /* for a begin whose label is FINISHED */             \
+    /* For such a begin, and for a commit: the versions that the transaction made. */           \
+    F(ADDED(LIST(RECORD(committed_table), table_count, LOADS_PER_TXN_MAX)), tables)
 MESSAGE_DECLARE(msg_txn_2pc_reply, MSG_TXN_2PC_REPLY_FIELDS);
 
 #endif

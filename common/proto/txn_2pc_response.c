@@ -12,6 +12,7 @@
 #include "common/base/ascii.h"
 #include "common/base/doris_status.h"
 #include "common/base/json.h"
+#include "common/base/time_text.h"
 
 const char *const txn_2pc_header_names[TXN_HEADER_COUNT] = {
     "txn_operation", "txn_id", "label", "timeout", "if_version", "if_unchanged_since", "overwrite"};
@@ -124,15 +125,48 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
     copy(message->operation, sizeof message->operation, operation);
     copy(message->txn_text, sizeof message->txn_text, id);
     copy(message->label, sizeof message->label, label);
+    copy(message->table, sizeof message->table, headers->table);
+    message->wants_tables = true;
     return parse_commit_options(values, message, reply) &&
            (!is_begin || parse_timeout(nonempty(values[TXN_HEADER_TIMEOUT]), message, reply));
+}
+
+static void print_number(struct json_writer *json, const char *key, uint64_t number)
+{
+    char text[24];
+
+    snprintf(text, sizeof text, "%" PRIu64, number);
+    json_member_str(json, key, text);
+}
+
+static void print_stored(struct json_writer *json, const struct stored_load *stored)
+{
+    char time[TIME_TEXT_SIZE];
+
+    if (stored->version != 0)
+        print_number(json, "ExistingVersion", stored->version);
+    time_text_print(stored->time_us, time);
+    json_member_str(json, "ExistingTime", time);
+    print_number(json, "ExistingRows", stored->rows);
+    print_number(json, "ExistingBytes", stored->bytes);
+}
+
+static void print_versions(struct json_writer *json, const struct msg_txn_2pc_reply *reply)
+{
+    char key[sizeof "version." + NAME_BYTES];
+
+    if (reply->table_count == 1 && reply->stored.time_us == 0)
+        print_number(json, "version", reply->tables[0].version);
+    for (uint32_t i = 0; reply->table_count > 1 && i < reply->table_count; i++) {
+        snprintf(key, sizeof key, "version.%s", reply->tables[i].name);
+        print_number(json, key, reply->tables[i].version);
+    }
 }
 
 void txn_2pc_print(const struct msg_txn_2pc *message, const struct msg_txn_2pc_reply *reply,
                    struct buf *out)
 {
     struct json_writer json;
-    char id[24];
 
     buf_reserve(out, 256); /* the usual size, to grow only once */
     json_writer_init(&json, out, 4);
@@ -140,13 +174,15 @@ void txn_2pc_print(const struct msg_txn_2pc *message, const struct msg_txn_2pc_r
     json_member_str(&json, "status", reply->status);
     json_member_str(&json, "msg", reply->msg);
     if (strcmp(message->operation, "begin") == 0 && reply->txn != 0) {
-        snprintf(id, sizeof id, "%" PRIu64, reply->txn);
-        json_member_str(&json, "txn_id", id);
+        print_number(&json, "txn_id", reply->txn);
         json_member_str(&json, "label", message->label);
         if (strcmp(reply->status, "Success") != 0) {
             json_member_str(&json, "ExistingJobStatus", txn_state_job_status(reply->state));
         }
     }
+    if (reply->stored.time_us != 0)
+        print_stored(&json, &reply->stored);
+    print_versions(&json, reply);
     json_writer_object_end(&json);
     buf_append_str(out, "\n");
 }

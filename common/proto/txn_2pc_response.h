@@ -27,6 +27,7 @@ extern const char *const txn_2pc_header_names[TXN_HEADER_COUNT];
 struct txn_2pc_headers {
     const char *values[TXN_HEADER_COUNT]; /* NULL if absent; may be empty */
     struct tg_errmsg error;               /* from reading them, or "" */
+    const char *table;                    /* from the path; NULL or "" if that has none */
 };
 
 /* Fills message and returns true, or fills reply with the error and returns false. The caller sets
@@ -38,8 +39,8 @@ void txn_2pc_set_error(struct msg_txn_2pc_reply *reply, const char *status, cons
 /* 1 to 128 of A-Z, a-z, 0-9, '-', '_', ':'. */
 bool txn_label_is_valid(const char *label);
 /* Appends {"status": ..., "msg": ...} and a newline. A begin also reports txn_id and label, even if
- * the label was already taken. All values are strings, because connectors parse the response into a
- * string map. */
+ * the label was already taken. A commit reports "version", or "version.TABLE" for each of several
+ * tables. All values are strings, because connectors parse the response into a string map. */
 void txn_2pc_print(const struct msg_txn_2pc *message, const struct msg_txn_2pc_reply *reply,
                    struct buf *out);
 

@@ -8,6 +8,7 @@
 #include "common/base/uuid.h"
 #include "coordinator/core/core_parts.h"
 #include "coordinator/leader/health/feature_level.h"
+#include "coordinator/machine/state/archive_expiry.h"
 
 enum { PERIOD_MS = 250 };
 
@@ -37,6 +38,9 @@ const struct daemon_type cluster_init_daemon = {
 
 /* ---- limits ---- */
 
+/* Stands for no limit, in a cluster whose archive keeps everything. */
+#define LABEL_REUSE_MS_MAX (UINT64_C(100) * 365 * 24 * 3600 * 1000)
+
 struct limits_daemon {
     struct daemon base;
     uint64_t measured_bytes, measured_steps; /* state_bytes, and growth_steps at that time */
@@ -50,6 +54,26 @@ static uint64_t steps_left(const struct limits_daemon *d)
     const uint64_t taken = daemon_state(&d->base)->growth_steps - d->measured_steps;
 
     return fit - MIN(taken, fit);
+}
+
+/* Sets for how long and in how much memory committed labels are kept. They get what the recent labels
+ * leave of the filters' share of state_memory_max, but only while nothing else needs it. The size
+ * changes in steps, because each change is a log entry. */
+static void plan_old_labels(const struct limits_daemon *d, struct command_limits *command)
+{
+    const struct daemon_options *options = &d->base.context->options;
+    const struct state *state = daemon_state(&d->base);
+    const uint64_t archive_ms = archive_keep_ms(state, options->archive_keep_ms);
+    const uint64_t max = options->state_memory_max, share = LABEL_FILTER_LIMIT(max);
+    const uint64_t step = MAX(max / 16, 1);
+    const uint64_t recent = MAX(label_filter_bytes(&state->txns.evicted_labels), step);
+    const uint64_t spare = MIN(share - MIN(recent, share), max - MIN(d->measured_bytes, max));
+
+    command->label_reuse_ms = archive_ms != 0 ? archive_ms : LABEL_REUSE_MS_MAX;
+    if (options->label_reuse_ms != 0)
+        command->label_reuse_ms = MIN(command->label_reuse_ms, options->label_reuse_ms);
+    if (command->label_reuse_ms > options->limits.label_keep_ms)
+        command->old_labels_bytes_max = spare / step * step;
 }
 
 /* Measures the state, and proposes the leader's limits if they differ from the replicated ones. */
@@ -67,8 +91,13 @@ static void set_limits(struct daemon *daemon)
     d->measured_steps = state->growth_steps;
     daemon->context->growth->allowed = steps_left(d);
     wanted.state_full = d->measured_bytes >= daemon->context->options.state_memory_max;
+    struct command command = {.type = COMMAND_SET_LIMITS,
+                              .limits = {.limits = wanted, .tablets_max = tablets_max}};
+    if (state_has(state, FEATURE_LABEL_HISTORY))
+        plan_old_labels(d, &command.limits);
     if (daemon->calls != NULL ||
-        (now->tablets_max == tablets_max &&
+        (now->tablets_max == tablets_max && now->label_reuse_ms == command.limits.label_reuse_ms &&
+         now->old_labels_bytes_max == command.limits.old_labels_bytes_max &&
          now->running_txns_per_db_max == wanted.running_txns_per_db_max &&
          now->unpublished_per_table_max == wanted.unpublished_per_table_max &&
          now->label_memory_max == wanted.label_memory_max &&
@@ -79,8 +108,6 @@ static void set_limits(struct daemon *daemon)
              "label_memory_max=%" PRIu64 " label_keep_s=%" PRIu64 " max_tablets=%u state_full=%d",
              wanted.running_txns_per_db_max, wanted.unpublished_per_table_max,
              wanted.label_memory_max, wanted.label_keep_ms / 1000, max_tablets, wanted.state_full);
-    const struct command command = {.type = COMMAND_SET_LIMITS,
-                                    .limits = {.limits = wanted, .tablets_max = tablets_max}};
     daemon_propose(daemon, &command, NULL, DAEMON_NO_ARG);
 }
 

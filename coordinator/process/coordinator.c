@@ -52,6 +52,7 @@ static struct daemon_options daemon_options_of(const struct coordinator_options 
         .recycle_bin_keep_s = (uint32_t)o->recycle_bin_keep_s,
         .archive_after_ms = o->archive_after_s * 1000,
         .archive_keep_ms = o->archive_keep_s * 1000,
+        .label_reuse_ms = o->label_reuse_after_s * 1000,
         .timeline_sealed_bytes = o->timeline_memory,
         .timeline_summary_ms = o->timeline_summary_s * 1000,
         .feature_level = o->hold_feature_level ? FEATURE_LEVEL_MIN : FEATURE_LEVEL_MAX,

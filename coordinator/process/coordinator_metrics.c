@@ -2,6 +2,7 @@
 /* Updates the coordinator's metrics before each GET /metrics. */
 #include "common/base/metrics.h"
 #include "coordinator/leader/status/limit_usage.h"
+#include "coordinator/machine/state/label_verdict.h"
 #include "coordinator/machine/state/rebucket.h"
 #include "coordinator/machine/state/replication.h"
 #include "coordinator/process/coordinator_parts.h"
@@ -217,8 +218,12 @@ static void set_transaction_metrics(const struct coordinator *c, const struct st
                       state->txns.finished.count);
     metrics_set_gauge("tidegate_labels_bytes", "memory accounted to finished transactions",
                       state->txns.finished_bytes);
-    metrics_set_gauge("tidegate_label_filter_bytes", "memory of the filter of archived labels",
-                      label_filter_bytes(&state->txns.evicted_labels));
+    metrics_set_gauge("tidegate_label_filter_bytes", "memory of the filters of archived labels",
+                      label_filter_bytes(&state->txns.evicted_labels) +
+                          label_filter_bytes(&state->txns.old_labels));
+    metrics_set_gauge("tidegate_label_history_seconds",
+                      "age up to which no committed label can be used again",
+                      label_history_ms(state) / 1000);
     metrics_set_counter("tidegate_transactions_archived_total", "transactions moved to the archive",
                         state->txns.evicted);
     if (c->core.dispatch.txns != NULL) {

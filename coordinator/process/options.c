@@ -107,8 +107,15 @@ const struct config_option coordinator_option_table[] = {
     NUMBER(precommit_timeout_s, 1, 31536000, "3600",
            "Seconds before a precommitted transaction is aborted unless it is committed.",
            "Transactions"),
-    NUMBER(label_keep_s, 43200, 31536000, "43200",
-           "Seconds for which a committed label cannot be reused. The leader's value applies.",
+    NUMBER(
+        label_keep_s, 43200, 31536000, "43200",
+        "Seconds for which a load with a committed label counts as a retry, and SHOW TRANSACTION "
+        "lists the label. The leader's value applies.",
+        NULL),
+    NUMBER(label_reuse_after_s, 0, 3153600000, "0",
+           "Seconds after which a committed label can be used again; never before label_keep_s. "
+           "Between the two, a load with the label fails. 0 means as late as memory allows, up to "
+           "archive_keep_s. The leader's value applies.",
            NULL),
     NUMBER(archive_after_s, 0, 43200, "3600",
            "Seconds after which a finished transaction moves from memory to the archive.", NULL),

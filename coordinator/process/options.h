@@ -60,6 +60,7 @@ struct coordinator_options {
 
     uint64_t precommit_timeout_s;
     uint64_t label_keep_s;
+    uint64_t label_reuse_after_s;
     uint64_t archive_after_s;
     uint64_t archive_keep_s;
     uint64_t commit_visible_wait_ms;

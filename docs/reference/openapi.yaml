@@ -240,7 +240,13 @@ paths:
       tags: [Loads]
       summary: Get the state of a label
       x-requires: [ANY]
-      parameters: [{$ref: '#/components/parameters/db'}, {$ref: '#/components/parameters/label'}]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/label'
+        - name: table
+          in: query
+          description: A committed label then gets FINISHED or an error, like a load into this table
+          schema: {type: string}
       responses:
         '200':
           description: Success if `code` is 0
@@ -2639,7 +2645,14 @@ components:
           type: string
           enum: [Success, Publish Timeout, Label Already Exists, Fail, Unknown]
           description: Publish Timeout means committed, but not yet visible. Only _load has Unknown.
-        ExistingJobStatus: {type: string, description: FINISHED if the earlier load committed}
+        ExistingJobStatus:
+          type: string
+          description: FINISHED if the earlier load committed to this table, and was not undone
+        ExistingVersion: {type: integer, format: int64, description: That the earlier load made}
+        ExistingTime: {type: string, description: 'When it completed, in RFC 3339'}
+        ExistingRows: {type: integer, format: int64}
+        ExistingBytes: {type: integer, format: int64}
+        Version: {type: integer, format: int64, description: That this load has committed}
         Message: {type: string}
         NumberTotalRows: {type: integer, format: int64}
         NumberLoadedRows: {type: integer, format: int64}
@@ -2680,6 +2693,15 @@ components:
         msg: {type: string}
         txn_id: {type: string}
         label: {type: string}
+        version:
+          type: string
+          description: That the commit made. With several tables, each has a member version.TABLE.
+        ExistingJobStatus: {type: string, description: This and the following are as in LoadResult}
+        ExistingVersion: {type: string}
+        ExistingTime: {type: string}
+        ExistingRows: {type: string}
+        ExistingBytes: {type: string}
+      additionalProperties: {type: string}
     StatementResult:
       type: object
       properties:
@@ -2690,6 +2712,7 @@ components:
         affected_rows: {type: integer, format: int64}
         changed_values: {type: integer, format: int64}
         expired_rows: {type: integer, format: int64}
+        version: {type: integer, format: int64, description: That a write has committed}
         txn_id: {type: integer, format: int64}
         state: {$ref: '#/components/schemas/TransactionState'}
         label: {type: string}

@@ -549,6 +549,7 @@ static void on_2pc_reply(void *data, const struct rpc_reply *response)
             respond_2pc(exchange, &pending->message, &reply);
         }
     }
+    msg_txn_2pc_reply_close(&reply);
     free(pending);
 }
 
@@ -564,7 +565,7 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
                   const struct http_params *params)
 {
     const struct http_request *http = http_exchange_request(exchange);
-    struct txn_2pc_headers headers = {0};
+    struct txn_2pc_headers headers = {.table = http_param(params, "{table}")};
     struct msg_txn_2pc_reply refusal = {0};
     struct buf header = BUF_INIT;
     struct txn_request *pending = tg_must_calloc(1, sizeof *pending);

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/json.h"
+#include "common/base/time_text.h"
 
 static const char *status_text(enum load_status status)
 {
@@ -46,7 +47,7 @@ int load_response_status(const struct load_options *options, const struct load_r
     case LOAD_PUBLISH_TIMEOUT:
         return 200;
     case LOAD_LABEL_EXISTS:
-        return result->existing == TXN_COMMITTED || result->existing == TXN_VISIBLE ? 200 : 503;
+        return txn_state_is_committed(result->existing) ? 200 : 503;
     case LOAD_FAIL:
         return failure_status(options, result->err);
     case LOAD_UNKNOWN:
@@ -59,6 +60,17 @@ int load_response_status(const struct load_options *options, const struct load_r
 static void milliseconds(struct json_writer *json, const char *key, uint64_t value)
 {
     json_member_uint(json, key, value < INT32_MAX ? value : INT32_MAX);
+}
+
+static void print_stored(struct json_writer *json, const struct stored_load *stored)
+{
+    char time[TIME_TEXT_SIZE];
+
+    time_text_print(stored->time_us, time);
+    json_member_uint(json, "ExistingVersion", stored->version);
+    json_member_str(json, "ExistingTime", time);
+    json_member_uint(json, "ExistingRows", stored->rows);
+    json_member_uint(json, "ExistingBytes", stored->bytes);
 }
 
 void load_response_print(const struct load_options *options, const struct load_result *result,
@@ -103,6 +115,10 @@ void load_response_print(const struct load_options *options, const struct load_r
     if (result->status == LOAD_FAIL && result->first_error[0] != 0)
         json_member_str(&json, "FirstErrorMsg", result->first_error);
     /* Doris has none of the following. They come last, and no name contains one of Doris's. */
+    if (result->version != 0)
+        json_member_uint(&json, "Version", result->version);
+    if (result->stored.time_us != 0)
+        print_stored(&json, &result->stored);
     if (options->two_phase_commit)
         milliseconds(&json, "PrecommitTimeMs", result->commit_ms);
     milliseconds(&json, "ReplicaWaitTimeMs", result->replica_ms);

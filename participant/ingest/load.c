@@ -410,6 +410,7 @@ static void on_begin_reply(void *data, const struct rpc_reply *reply)
         accept_plan(load);
     } else if (err == TG_LABEL_EXISTS) {
         load->result.existing = pipeline->plan.state;
+        load->result.stored = pipeline->plan.stored;
         tg_fail(&pipeline->msg, err,
                 DORIS_LABEL_EXISTS "Label [%s] has already been used, relate to txn [%" PRIu64
                                    "], status [%s].",

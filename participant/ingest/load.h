@@ -39,6 +39,7 @@
 #include "common/catalog/schema.h"
 #include "common/catalog/txn.h"
 #include "common/login/process_list.h"
+#include "common/proto/msg_txn.h"
 #include "common/types/vector.h"
 #include "formats/convert/conversion_report.h"
 #include "formats/convert/error_log.h"
@@ -114,13 +115,14 @@ struct load_result {
     /* LOAD_FAIL: why. An error with a 4xx status in the table means that the request is at
      * fault. */
     int err, cause;
-    int input_err;           /* LOAD_FAIL: the error of the source or the row pipeline, or 0 */
-    txn_id txn;              /* 0 if none began */
-    table_id table;          /* 0 if no transaction began */
-    version_t version;       /* that its commit made; 0 if none or unknown */
-    char label[LABEL_BYTES]; /* of the transaction */
-    bool conflict;           /* LOAD_FAIL: its commit condition did not hold */
-    enum txn_state existing; /* LOAD_LABEL_EXISTS: state of the label's transaction */
+    int input_err;             /* LOAD_FAIL: the error of the source or the row pipeline, or 0 */
+    txn_id txn;                /* 0 if none began */
+    table_id table;            /* 0 if no transaction began */
+    version_t version;         /* that its commit made; 0 if none or unknown */
+    char label[LABEL_BYTES];   /* of the transaction */
+    bool conflict;             /* LOAD_FAIL: its commit condition did not hold */
+    enum txn_state existing;   /* LOAD_LABEL_EXISTS: state of the label's transaction */
+    struct stored_load stored; /* by that transaction, if it has committed */
     char message[TG_ERRMSG_MAX];
     char first_error[256];
     struct frame_header fatal_frame; /* as in error_log */

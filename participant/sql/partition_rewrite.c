@@ -260,6 +260,7 @@ static void commit(struct rewrite *r, const char *label, bool even_if_empty,
         sql_reads_loaded(r->table->work, &result);
         reply->affected_rows = r->counted;
         reply->txn = result.txn;
+        reply->version = result.version;
         reply->visible = result.status == LOAD_SUCCESS;
         memcpy(reply->label, result.label, sizeof reply->label);
     }

@@ -237,8 +237,13 @@ bool row_sink_check_load(struct sql_context *ctx, const struct row_sink_options 
 
     if (result->status == LOAD_SUCCESS || result->status == LOAD_PUBLISH_TIMEOUT)
         return true;
-    if (result->status == LOAD_LABEL_EXISTS)
-        return sql_fail(ctx, TG_LABEL_EXISTS, "%s", reason);
+    if (result->status == LOAD_LABEL_EXISTS) {
+        struct tg_errmsg msg;
+
+        tg_fail(&msg, TG_LABEL_EXISTS, "%s", reason);
+        stored_load_describe(&result->stored, &msg);
+        return sql_fail(ctx, TG_LABEL_EXISTS, "%s", msg.text);
+    }
     if (result->status == LOAD_UNKNOWN)
         return sql_fail(
             ctx, TG_UNKNOWN_OUTCOME,
@@ -385,6 +390,7 @@ bool row_sink_finish(struct row_sink *s, struct msg_sql_reply *reply)
     reply->insert_id =
         result->first_generated != 0 ? result->first_generated : result->last_supplied;
     reply->txn = result->txn;
+    reply->version = result->version;
     reply->visible = result->status == LOAD_SUCCESS;
     memcpy(reply->label, result->label, sizeof reply->label);
     return true;

@@ -49,7 +49,8 @@ struct sql_txn {
     /* The rest is the worker's while it is attached. It holds the lock, because a canceled SELECT
      * may still be looking at `tables`. */
     pthread_mutex_t lock;
-    char first_db[NAME_BYTES]; /* of the first write, even if that changed nothing */
+    char first_db[NAME_BYTES];    /* of the first write, even if that changed nothing */
+    char first_table[NAME_BYTES]; /* likewise */
     struct sql_transaction shared;
     struct memory_account *account;
     struct written_table *tables;
@@ -75,6 +76,7 @@ static void encode_request(const struct sql_txn *txn, const char *operation, str
 
     memcpy(message.db, txn->shared.db, sizeof message.db);
     memcpy(message.user, txn->user, sizeof message.user);
+    memcpy(message.table, txn->first_table, sizeof message.table);
     snprintf(message.operation, sizeof message.operation, "%s", operation);
     if (txn->shared.txn != 0)
         snprintf(message.txn_text, sizeof message.txn_text, "%" PRIu64, txn->shared.txn);
@@ -319,11 +321,14 @@ static bool begin(struct sql_work *work)
     if (err != 0)
         return sql_fail(&work->ctx, tg_cause(err, &msg), "could not begin the transaction: %s",
                         msg.text);
-    if (strcmp(reply.status, "Success") != 0)
-        return sql_fail(&work->ctx,
-                        strcmp(reply.status, "Label Already Exists") == 0 ? TG_LABEL_EXISTS
-                                                                          : TG_LIMIT,
-                        "%s", doris_reason(reply.msg));
+    if (strcmp(reply.status, "Success") != 0) {
+        const bool is_label_used =
+            reply.cause == TG_LABEL_EXISTS || tg_cause_code(reply.cause) == TG_EXISTS;
+
+        tg_fail(&msg, is_label_used ? reply.cause : TG_LIMIT, "%s", doris_reason(reply.msg));
+        stored_load_describe(&reply.stored, &msg);
+        return sql_fail(&work->ctx, msg.cause, "%s", msg.text);
+    }
     shared->txn = reply.txn;
     return true;
 }
@@ -495,11 +500,13 @@ bool sql_txn_begin_write(struct sql_work *work, const struct sql_statement *stat
     struct sql_txn *txn = work->txn;
 
     txn->statement = statement;
-    if (txn->first_db[0] == '\0')
-        memcpy(txn->first_db,
-               statement->kind == SQL_INSERT ? statement->insert.target.db
-                                             : statement->tables[0].db,
-               sizeof txn->first_db);
+    if (txn->first_db[0] == '\0') {
+        const struct sql_table_name *target =
+            statement->kind == SQL_INSERT ? &statement->insert.target : &statement->tables[0];
+
+        memcpy(txn->first_db, target->db, sizeof txn->first_db);
+        memcpy(txn->first_table, target->table, sizeof txn->first_table);
+    }
     /* A client's label must be refused by the first statement, as it would be with autocommit. */
     return (statement->label[0] == '\0' || set_label(work, statement->label)) &&
            (!has_client_label(txn) || begin(work));

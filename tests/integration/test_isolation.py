@@ -460,7 +460,7 @@ def test_the_checks_of_a_lock_last_through_the_transaction_that_releases_it(d, a
 def test_a_transaction_that_changes_nothing_takes_its_label(d, first):
     s = d.session()
     s("BEGIN WITH LABEL cleanup", first, "COMMIT", "INSERT INTO u VALUES (1, '')", "COMMIT")
-    with pytest.raises(pymysql.Error, match="already been used"):
+    with pytest.raises(pymysql.Error, match="label 'cleanup' belongs to transaction"):
         s("BEGIN WITH LABEL cleanup", "DELETE FROM u")
     s("COMMIT")
     assert s.keys("u") == [1]

@@ -548,7 +548,7 @@ def test_running_again(tool):
         assert "Already loaded" in tool.load("t", "k\n1\n", "--create")
         assert tool.rows("t") == [[1]]
         tool.c.sql("TRUNCATE TABLE d.t")
-        assert "may have removed" in tool.load("t", "k\n1\n", status=1)
+        assert "Already loaded" in tool.load("t", "k\n1\n")  # a retry must not bring the rows back
         tool.c.sql("DROP TABLE d.t")
 
     for body in "k\n1\n", "k\n2\n":
@@ -556,13 +556,13 @@ def test_running_again(tool):
     tool.c.sql("REVERT TABLE d.t VERSION 2")
     assert "Already loaded" in tool.load("t", "k\n1\n", "--create")
     error = tool.load("t", "k\n2\n", "--create", status=1)
-    assert "was used by version 2" in error and "(revert) may have removed" in error
+    assert "nothing was loaded" in error and "which was reverted" in error
     tool.c.sql("DROP TABLE d.t")
 
     tide.run("tidegate", "txn", "begin", "-Dd", "--label", "left_open")
     for expected in "Loaded", "Already used: label left_open":
         assert expected in tool.load("t", "k\n1\n", "--create", "-lleft_open")
-    assert "this table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
+    assert "the same table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
 
 
 def test_sets_that_share_a_file(tool):

@@ -32,6 +32,7 @@ RESPONSE = """{
     "WriteDataTimeMs": N,
     "ReceiveDataTimeMs": N,
     "CommitAndPublishTimeMs": N,
+    "Version": N,
     "ReplicaWaitTimeMs": N,
     "SlowestParticipant": N,
     "Leader": N,

@@ -49,7 +49,7 @@ struct cluster_sim_options {
     bool read_leases;
     bool small_knobs;     /* drawn by the seed; see common/base/knob.h */
     bool load_leases;     /* adds streams of small loads, which take a lease after the first */
-    bool short_archive;   /* labels and archived records are kept for SIM_ARCHIVE_KEEP_MS */
+    bool short_archive;   /* labels are reused, and records kept for SIM_ARCHIVE_KEEP_MS */
     bool long_precommits; /* they stay open until the faults have ended and been repaired */
     bool failing_archive; /* participant 1 cannot load into the archive table */
     unsigned mutant;      /* 0, or a deliberate bug that the checks must detect */
@@ -144,6 +144,7 @@ struct cluster_sim_result {
     uint64_t export_advances, reservations; /* recorded; granted */
     /* Faults aimed at a visible version that no replica has bound. */
     uint64_t unbound_crashes, unbound_elections, unbound_lagging, unbound_survivors;
+    uint64_t refused_labels;  /* loads with a committed label that are no retry */
     uint64_t leased_loads;    /* that succeeded without a begin */
     uint64_t discarded_loads; /* that wrote under a lease, and then started over */
     uint64_t late_loads;      /* copies of a LOAD that were held back */

@@ -249,7 +249,20 @@ static void check_history(struct sim_check *check, const struct state *state,
 static bool reuses_expired_label(const struct state *state, const struct txn *txn,
                                  const struct txn *earlier)
 {
-    return txn->begin_elapsed_ms >= earlier->final_elapsed_ms + state->limits.label_keep_ms;
+    return txn->begin_elapsed_ms >= earlier->final_elapsed_ms + state->limits.label_reuse_ms;
+}
+
+/* A load that got FINISHED must be for the table of the earlier one, and be told its version. */
+static void check_finished(struct sim_check *check, const struct state *state,
+                           const struct sim_history *retry, const struct sim_history *earlier)
+{
+    if (!retry->deduplicated || earlier->deduplicated || retry->txn != earlier->txn ||
+        earlier->kind == SIM_MULTI)
+        return;
+    const struct txn *txn = sim_archive_txn(check->net->archive, state, earlier->txn);
+    if (retry->table != earlier->table ||
+        (txn != NULL && retry->stored_version != txn->tables[0].version))
+        sim_net_fail(check->net, "%s got FINISHED for another table or version", retry->label);
 }
 
 static void check_labels(struct sim_check *check, const struct state *state,
@@ -259,6 +272,7 @@ static void check_labels(struct sim_check *check, const struct state *state,
         for (uint32_t k = i + 1; k < count; k++) {
             if (history[i].label_number != history[k].label_number)
                 continue;
+            check_finished(check, state, &history[k], &history[i]);
             const struct txn *one = sim_archive_txn(check->net->archive, state, history[i].txn);
             const struct txn *other = sim_archive_txn(check->net->archive, state, history[k].txn);
             if (one != NULL && other != NULL && one != other && one->state == TXN_VISIBLE &&

@@ -92,19 +92,21 @@ struct sim_retry {
     struct sim_clients *clients;
     uint32_t label;
     unsigned table;
+    bool is_late; /* it is sent even if the workload has stopped */
 };
 
 static void on_retry(void *data);
 
-static void load_retry(struct sim_load *load)
+static void load_retry(struct sim_load *load, unsigned table, bool is_late)
 {
     struct sim_clients *clients = load->clients;
     struct sim_world *world = &clients->net->world;
     struct sim_retry *retry = malloc(sizeof *retry);
     TG_CHECK(retry != NULL);
-    *retry = (struct sim_retry){clients, load->history->label_number, load->table};
+    const uint64_t delay_us_max = is_late ? SIM_ARCHIVE_KEEP_MS * 1000 : SIM_THINK_US_MAX;
+    *retry = (struct sim_retry){clients, load->history->label_number, table, is_late};
     clients->in_flight++;
-    sim_world_after(world, sim_world_below(world, SIM_THINK_US_MAX), on_retry, retry, free);
+    sim_world_after(world, sim_world_below(world, delay_us_max), on_retry, retry, free);
 }
 
 static void load_free(struct sim_load *load)
@@ -114,12 +116,23 @@ static void load_free(struct sim_load *load)
     free(load);
 }
 
+/* A careless job uses a committed label again: late, and perhaps for another table. */
+static bool reuses_label(const struct sim_load *load)
+{
+    struct sim_net *net = load->clients->net;
+    const bool is_first = load->history == &load->clients->history[load->history->label_number];
+    return net->options->short_archive && is_first &&
+           (load->history->reported & OUTCOME_COMMITTED) != 0 && sim_world_chance(&net->world, 700);
+}
+
 static void load_end(struct sim_load *load)
 {
     struct sim_clients *clients = load->clients;
     if (load->history->kind == SIM_PLAIN && load->history->reported == OUTCOME_UNKNOWN &&
         !clients->net->settling && sim_world_chance(&clients->net->world, SIM_RETRY_PERMILLE))
-        load_retry(load);
+        load_retry(load, load->table, false);
+    else if (reuses_label(load))
+        load_retry(load, sim_net_pick_table(clients->net), true);
     DL_DELETE(clients->loads, load);
     clients->in_flight--;
     load_free(load);
@@ -225,6 +238,7 @@ static void load_on_label_exists(struct sim_load *load, const struct load_result
         TG_CHECK(at != NULL);
         load->history->txn = strtoull(at + strlen(before_id), NULL, 10);
         load->history->deduplicated = true;
+        load->history->stored_version = result->stored.version;
         load_record_commit(load, result->existing);
     }
     load_record_outcome(load, OUTCOME_REFUSED);
@@ -240,6 +254,7 @@ static void on_loaded(void *data, const struct load_result *result)
     load->clients->net->result->worker_writes += load->tablets > 0 && !result->on_loop;
     if (load->follows || (result->on_loop && result->status == LOAD_SUCCESS))
         load_follow(load);
+    load->clients->net->result->refused_labels += result->err == TG_EXISTS;
     load->running = false;
     load_options_close(&load->options);
     load_set_txn(load, result->txn);
@@ -367,6 +382,7 @@ static void load_begin(struct sim_load *load)
         load_end(load);
         return;
     }
+    load->history->table = load->table;
     load->commit_options = choose_commit_options(load);
     load->running = true;
     load->start = (struct loop_call){.run = start_load, .data = load};
@@ -517,7 +533,7 @@ static void on_retry(void *data)
     unsigned ingest = (unsigned)sim_world_below(&clients->net->world, SIM_PARTICIPANTS);
     free(data);
     clients->in_flight--;
-    if (clients->net->settling || clients->count + 2 > SIM_LOADS_MAX ||
+    if ((clients->net->settling && !retry.is_late) || clients->count + 2 > SIM_LOADS_MAX ||
         clients->participants[ingest].epoch == 0)
         return;
     struct sim_load *load = load_open(clients, SIM_PLAIN, ingest, retry.label);

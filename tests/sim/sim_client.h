@@ -39,7 +39,9 @@ struct sim_history {
     unsigned reported; /* bitmask of enum sim_outcome */
     char label[32];
     uint32_t label_number;
-    bool deduplicated; /* txn belongs to another client with the same label */
+    bool deduplicated;        /* txn belongs to another client with the same label */
+    version_t stored_version; /* that txn made, according to the response */
+    unsigned table;           /* of its last load */
     uint64_t started_us;
     uint64_t commit_us;       /* time of the first commit request, or 0 */
     struct sim_floors floors; /* versions known to be visible at commit_us */

@@ -465,9 +465,10 @@ static void open_core(struct sim_coordinator *coordinator)
         .daemons = daemon_options_of(net->options->seed, &coordinator->raft.state.limits)};
     if (sim_net_is_scripted(net))
         sim_defaults_apply(&options);
-    if (net->options->short_archive)
-        options.daemons.archive_keep_ms = options.daemons.limits.label_keep_ms =
-            SIM_ARCHIVE_KEEP_MS;
+    if (net->options->short_archive) {
+        options.daemons.archive_keep_ms = SIM_ARCHIVE_KEEP_MS;
+        options.daemons.limits.label_keep_ms = SIM_ARCHIVE_KEEP_MS / 2;
+    }
     const struct coordinator_env env = {.clock = &coordinator->clock.clock,
                                         .random = &net->world.random.source,
                                         .network = &coordinator->network,

@@ -159,7 +159,7 @@ static void test_archive_expires(void **state)
 {
     (void)state;
     struct sim_seeds seeds = sim_seeds_of(2);
-    uint64_t rows = 0, table_deletions = 0;
+    uint64_t rows = 0, table_deletions = 0, refused_labels = 0;
     for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
         struct cluster_sim_options options = {.seed = seed,
                                               .span_us = SPAN_US,
@@ -172,9 +172,10 @@ static void test_archive_expires(void **state)
             fail_msg("SEEDS=%lu-%lu %s", seed, seed, result.failure);
         rows += result.archive_deletions;
         table_deletions += result.archive_table_deletions;
+        refused_labels += result.refused_labels;
     }
     print_message("%lu rows deleted; %lu deletions from an archive table\n", rows, table_deletions);
-    assert_true(rows > 0 && table_deletions > 0);
+    assert_true(rows > 0 && table_deletions > 0 && refused_labels > 0);
 }
 
 static void test_deposed_leader_serves_no_stale_read(void **state)

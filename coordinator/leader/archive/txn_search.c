@@ -419,7 +419,7 @@ static void finish_scan(struct search *s)
         err = tg_fail(&msg, TG_REFUSED,
                       "the outcome is unknown because archived transactions were lost; check the "
                       "table for the rows, then use another label or wait %" PRIu64
-                      " s for the lost labels to expire (label_keep_s)",
+                      " s for the lost labels to expire",
                       (s->lost_until_ms - s->elapsed_ms + 999) / 1000);
     finish(s, err, msg.text);
 }
@@ -487,6 +487,19 @@ static void on_rows(void *data, int err, const char *error, struct slice rows)
     }
 }
 
+/* A committed label whose record may be lost stays taken for as long as it would have been. */
+static void note_lost_old_label(struct search *s, const struct state *state)
+{
+    const uint64_t reuse_ms = state->limits.label_reuse_ms;
+    const uint64_t until_ms =
+        label_filter_lost_until(&state->txns.old_labels, s->query.db, s->query.label, reuse_ms);
+
+    if (until_ms > s->lost_until_ms) {
+        s->lost_until_ms = until_ms;
+        s->keep_ms = reuse_ms;
+    }
+}
+
 void txn_search(struct archive_store *store, const struct state *state,
                 const struct txn_query *query, txn_search_done *done, void *data)
 {
@@ -509,6 +522,8 @@ void txn_search(struct archive_store *store, const struct state *state,
     if (!by_label || s->count == 0) /* else the label's newest transaction is in memory */
         s->lost_until_ms = label_filter_lost_until(&state->txns.evicted_labels, query->db,
                                                    by_label ? query->label : NULL, s->keep_ms);
+    if (by_label && s->count == 0)
+        note_lost_old_label(s, state);
     metric_add(metric_counter("tidegate_archive_lookups_total",
                               "searches for transactions that had to read the archive", NULL, 0),
                1);

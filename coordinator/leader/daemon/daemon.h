@@ -34,6 +34,7 @@ struct daemon_options {
     uint32_t recycle_bin_keep_s; /* 0: no recycle bin */
     uint64_t archive_after_ms;
     uint64_t archive_keep_ms;       /* 0 for the cluster's default */
+    uint64_t label_reuse_ms;        /* 0 for as long as the archive keeps transactions */
     uint64_t timeline_sealed_bytes; /* pages are archived once this much is sealed; not 0 */
     uint64_t timeline_summary_ms;   /* the period that one summary covers */
     uint32_t feature_level;         /* the highest to which this node lets the cluster rise */

@@ -158,7 +158,10 @@ void txn_2pc_format_response(const struct msg_txn_2pc *message, const struct txn
         return;
     }
     if (err != 0) {
-        refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "%s", error_message);
+        const bool has_used_label = err == TG_EXISTS && target->operation == TXN_2PC_BEGIN;
+
+        refuse(reply, has_used_label ? "Fail" : "ANALYSIS_ERROR", DORIS_RELAYED "%s",
+               error_message);
         return;
     }
     strcpy(reply->status, "Success");

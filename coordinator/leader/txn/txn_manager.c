@@ -28,6 +28,8 @@
 #include "coordinator/leader/txn/txn_2pc.h"
 #include "coordinator/leader/txn/txn_plan.h"
 #include "coordinator/machine/apply/load_lease.h"
+#include "coordinator/machine/state/label_verdict.h"
+#include "coordinator/machine/state/txn_access.h"
 
 enum {
     REPLAN_MS = 100,        /* how often a delayed load looks at the backlog again */
@@ -47,9 +49,10 @@ struct txn_call {
                     const struct txn *txn);
     struct msg_txn_2pc message; /* of a two-phase call */
     struct txn_2pc_target target;
-    txn_id txn;           /* the transaction to report or wait for */
-    table_id table;       /* of a load */
-    uint64_t until_ms;    /* deadline of the wait */
+    txn_id txn;                /* the transaction to report or wait for */
+    table_id table;            /* of a load */
+    struct stored_load stored; /* by the transaction that has the label of a begin */
+    uint64_t until_ms;         /* deadline of the wait */
     bool waiting;         /* for VISIBLE or for admission; no proposal or search is in flight */
     bool delayed;         /* a begin that back-pressure has held back */
     uint64_t arrived_ms;  /* of a begin */
@@ -340,15 +343,40 @@ static void propose(struct txn_call *call)
 
 /* ---- Begin ---- */
 
+/* Returns the error of a begin, and sets msg. Apply only knows that a committed label is taken, so
+ * this decides whether the begin is a retry (rule 34: FINISHED is true). `owner` is the transaction
+ * that the result names. */
+static int judge_begin(struct txn_call *call, const struct apply_result *result,
+                       const struct txn *owner, struct tg_errmsg *msg)
+{
+    *msg = result->msg;
+    if (result->err != TG_LABEL_EXISTS || !txn_state_is_committed(result->txn_state))
+        return result->err;
+    TG_CHECK(owner != NULL && call->command.type == COMMAND_TXN_BEGIN);
+    const struct command_begin *begin = &call->command.begin;
+    const bool is_explicit = begin->table[0] == '\0';
+    const char *name = is_explicit ? call->message.table : begin->table;
+    const struct database *db = catalog_database_by_id(&state_of(call)->catalog, owner->db);
+    const struct table *table = db != NULL ? catalog_table(db, name) : NULL;
+    const struct label_request request = {.user = begin->user,
+                                          .tables = &(table_id){table != NULL ? table->id : 0},
+                                          .table_count = name[0] != '\0',
+                                          .may_write_others = is_explicit};
+    const int err = label_judge(state_of(call), owner, &request, &call->stored, msg);
+
+    return err != 0 ? err : TG_LABEL_EXISTS;
+}
+
 static void respond_to_begin(struct txn_call *call, const struct apply_result *result,
                              const struct txn *txn)
 {
     struct msg_txn_begin_reply reply;
     struct buf header = BUF_INIT;
-    struct tg_errmsg msg = result->msg;
-    int err = result->err;
+    struct tg_errmsg msg;
+    int err = judge_begin(call, result, txn, &msg);
 
     msg_txn_begin_reply_init(&reply);
+    reply.stored = call->stored;
     reply.txn = result->txn;
     reply.state = result->txn_state;
     if (err == 0) {
@@ -534,6 +562,36 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
 
 /* ---- Responses ---- */
 
+/* Whether a two-phase response gives the versions of its transaction: that to a commit, also to a
+ * repeated one, and that to a begin whose label is FINISHED. */
+static bool reports_versions(const struct txn_call *call, const struct txn *txn, int err)
+{
+    if (!call->message.wants_tables || txn == NULL || txn->load_count == 0 ||
+        !txn_state_is_committed((enum txn_state)txn->state))
+        return false;
+    if (call->target.operation == TXN_2PC_COMMIT)
+        return err == 0 || err == TG_TXN_STATE;
+    return err == TG_LABEL_EXISTS;
+}
+
+/* Lists the tables that still exist, if the user has a privilege on them. */
+static void list_versions(const struct txn_call *call, const struct txn *txn,
+                          struct msg_txn_2pc_reply *reply)
+{
+    const struct state *state = state_of(call);
+
+    reply->tables = tg_must_calloc(txn->table_count, sizeof *reply->tables);
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        const struct table *table = catalog_live_table(&state->catalog, txn->tables[i].table);
+
+        if (table == NULL || !state_allows(state, call->message.user, PRIV_ALL, txn->db, table->id))
+            continue;
+        struct committed_table *entry = &reply->tables[reply->table_count++];
+        memcpy(entry->name, table->name, sizeof entry->name);
+        entry->version = txn->tables[i].version;
+    }
+}
+
 static void respond_with_state(struct txn_call *call, const struct txn *txn, int err,
                                const struct tg_errmsg *msg)
 {
@@ -552,7 +610,11 @@ static void respond_with_state(struct txn_call *call, const struct txn *txn, int
             (reads->is_locked || reads->is_carried) && txn != NULL ? reads->count : 0;
         for (uint32_t i = 0; i < reply.version_count; i++)
             reply.versions[i] = txn_table_version(txn, reads->tables[i].table);
+        reply.stored = call->stored;
+        if (reports_versions(call, txn, err))
+            list_versions(call, txn, &reply);
         msg_txn_2pc_reply_encode(&reply, &header);
+        msg_txn_2pc_reply_close(&reply);
         err = 0;
     } else {
         const struct consensus *consensus = call->manager->consensus;
@@ -869,14 +931,18 @@ static void respond_to_2pc(struct txn_call *call, const struct apply_result *res
                            const struct txn *txn)
 {
     bool commits = call->target.operation == TXN_2PC_COMMIT;
+    struct tg_errmsg msg;
 
     FAILPOINT(commits ? "coord.commit_applied_before_reply" : "coord.precommit_applied");
-    if (result->txn != 0)
+    const int err = judge_begin(call, result, txn, &msg);
+    if (err == TG_EXISTS) /* nothing may suggest that the label's transaction is the client's */
+        txn = NULL;
+    else if (result->txn != 0)
         call->txn = result->txn;
-    if (result->err == 0 && commits)
+    if (err == 0 && commits)
         respond_or_wait(call, txn, clock_monotonic_ms(call->manager->clock));
     else
-        respond_with_state(call, txn, result->err, &result->msg);
+        respond_with_state(call, txn, err, &msg);
 }
 
 static void propose_2pc(struct txn_call *call)

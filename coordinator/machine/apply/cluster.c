@@ -49,6 +49,10 @@ int apply_set_limits(struct state *state, const struct command_limits *command,
     state->limits.label_keep_ms = limits->label_keep_ms;
     state->limits.state_full = limits->state_full;
     state->limits.tablets_max = command->tablets_max;
+    state->limits.label_reuse_ms = command->label_reuse_ms;
+    state->limits.old_labels_bytes_max = command->old_labels_bytes_max;
+    label_filter_expire(&state->txns.old_labels, state->elapsed_ms, command->label_reuse_ms);
+    label_filter_shrink(&state->txns.old_labels, command->old_labels_bytes_max);
     return 0;
 }
 

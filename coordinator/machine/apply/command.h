@@ -47,9 +47,11 @@ enum { COMMAND_LARGE_BYTES_MAX = 6 * 1024 * 1024 };
     F(UINT(uint64_t), label_keep_ms)                                                           \
     F(BOOL, state_full)
 RECORD_DECLARE(limits, LIMITS_FIELDS);
-#define COMMAND_LIMITS_FIELDS(F) \
-    F(INLINE(limits), limits)    \
-    F(SINCE(2, RANGE(uint32_t, 0, TABLETS_MAX)), tablets_max) /* 0 for TABLETS_DEFAULT_MAX */
+#define COMMAND_LIMITS_FIELDS(F)                                                              \
+    F(INLINE(limits), limits)                                                                 \
+    F(SINCE(2, RANGE(uint32_t, 0, TABLETS_MAX)), tablets_max) /* 0 for TABLETS_DEFAULT_MAX */ \
+    F(SINCE(4, UINT(uint64_t)), label_reuse_ms)                                               \
+    F(SINCE(4, UINT(uint64_t)), old_labels_bytes_max)
 
 /* RAISE_FEATURE_LEVEL is proposed once every node accepts the level. */
 #define COMMAND_FEATURE_LEVEL_FIELDS(F) \

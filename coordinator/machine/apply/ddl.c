@@ -409,7 +409,7 @@ int apply_drop_table(struct state *state, const struct command_name *command,
     result->table = table->id;
     result->time_us = state_take_time(state);
     if (database->id == SYSTEM_DB_ID) {
-        label_filter_set_lost(&state->txns.evicted_labels);
+        txn_table_set_archive_lost(&state->txns);
         archive_table_date_loss(state);
     }
     recycle_table(state, table, result->time_us,

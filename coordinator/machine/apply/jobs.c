@@ -240,7 +240,7 @@ int apply_load_job_import(struct state *state, const struct command_job *command
     if (given->kind == BROKER_LOAD) {
         const struct txn *txn = txn_table_find_label(&state->txns, db->id, given->name);
         if (txn != NULL && txn->state != TXN_ABORTED)
-            return txn_fail_label_used(state, txn, result);
+            return txn_fail_label_used(txn, result);
         if (txn_table_needs_lookup(&state->txns, db->id, given->name, command->label_free_until))
             return txn_fail_needs_archive(result);
     }

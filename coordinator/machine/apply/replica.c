@@ -309,7 +309,7 @@ int apply_declare_lost(struct state *state, const struct command_lost *command,
     if (salvages)
         start_salvage(tablet, &command->salvage);
     if (tablet->table->db == SYSTEM_DB_ID) {
-        label_filter_set_lost(&state->txns.evicted_labels);
+        txn_table_set_archive_lost(&state->txns);
         archive_table_date_loss(state);
     }
     tablet->generation++;

@@ -16,6 +16,7 @@
 #include "coordinator/machine/state/partitions.h"
 #include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/machine/state/time_lookup.h"
+#include "coordinator/machine/state/undo_history.h"
 
 #define APPEND(list, count, item)                                         \
     do {                                                                  \
@@ -315,6 +316,8 @@ int apply_clean_end(struct state *state, const struct command_clean_end *command
                        command->record.seq, table->name);
     retention_close(issued);
     TG_CHECK_MEMORY(retention_copy(issued, &command->record) == 0);
+    if (state_has(state, FEATURE_LABEL_HISTORY))
+        undo_history_keep_expired(&table->retention);
     forget_restores(&table->retention);
     TG_CHECK_INVARIANTS(table_retention_check(&table->retention, table->visible));
     partitions_remove_unused(state, table);

@@ -9,6 +9,14 @@
 #include "coordinator/machine/apply/txn_precheck.h"
 #include "coordinator/machine/apply/users.h"
 #include "coordinator/machine/state/archive_expiry.h"
+#include "coordinator/machine/state/label_verdict.h"
+
+static void expire_labels(struct state *state)
+{
+    label_filter_expire(&state->txns.evicted_labels, state->elapsed_ms,
+                        state->limits.label_keep_ms);
+    label_filter_expire(&state->txns.old_labels, state->elapsed_ms, state->limits.label_reuse_ms);
+}
 
 int apply_txn_evict(struct state *state, const struct command_evict *command,
                     struct apply_result *result)
@@ -23,11 +31,16 @@ int apply_txn_evict(struct state *state, const struct command_evict *command,
         return 0;
     if (command->losses != txns->evicted_labels.losses)
         return tg_fail(&result->msg, TG_STALE, "the archive has lost rows since the put");
-    label_filter_expire(&txns->evicted_labels, state->elapsed_ms, limits->label_keep_ms);
+    expire_labels(state);
     /* Aborted labels are added too. They are free, but a retried begin or abort must find its
      * original transaction instead of acting on a new one. */
     while (txns->evicted < command->until) {
-        label_filter_add(&txns->evicted_labels, txns->finished.first, limits->label_keep_ms,
+        const struct txn *txn = txns->finished.first;
+
+        if (txn->state == TXN_VISIBLE && txn_is_from_client(txn))
+            label_filter_add_sparse(&txns->old_labels, txn, limits->label_reuse_ms,
+                                    limits->old_labels_bytes_max);
+        label_filter_add(&txns->evicted_labels, txn, limits->label_keep_ms,
                          command->filter_bytes_max != 0 ? command->filter_bytes_max
                                                         : limits->label_memory_max,
                          command->filter_bytes_max != 0);
@@ -43,8 +56,7 @@ int apply_archive_expire(struct state *state, const struct command_archive_expir
     const struct age_map *ids = &state->txn_ages;
 
     (void)result;
-    label_filter_expire(&state->txns.evicted_labels, state->elapsed_ms,
-                        state->limits.label_keep_ms);
+    expire_labels(state);
     if (state->elapsed_ms < keep_ms || ids->count == 0)
         return 0;
     const uint64_t then_ms = state->elapsed_ms - keep_ms;
@@ -68,10 +80,8 @@ static int begin_result(const struct state *state, const struct command_begin *c
             return 0;
         }
     }
-    if (newest == NULL || newest->state == TXN_ABORTED ||
-        txn_has_expired(newest, state->elapsed_ms, state->limits.label_keep_ms))
-        return 0;
-    return txn_fail_label_used(state, newest, result);
+    return newest != NULL && label_is_taken_by(state, newest) ? txn_fail_label_used(newest, result)
+                                                              : 0;
 }
 
 static int load_start_result(const struct state *state, const struct command_load_start *command,

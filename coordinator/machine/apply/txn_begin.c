@@ -25,11 +25,11 @@ static int check_label(const struct state *state, db_id db, const struct command
     /* Checking the newest is enough: it could only begin after all older ones were aborted. */
     const struct txn *txn = txn_table_find_label(txns, db, command->label);
     if (txn != NULL && txn->state != TXN_ABORTED)
-        return txn_fail_label_used(state, txn, result);
+        return txn_fail_label_used(txn, result);
     const struct job *job = jobs_named(&state->jobs, BROKER_LOAD, db, command->label);
     if (job != NULL) /* between two attempts */
         return txn_fail_label_used(
-            state, &(struct txn){.id = job->txn, .label = (char *)job->name, .state = TXN_PREPARE},
+            &(struct txn){.id = job->txn, .label = (char *)job->name, .state = TXN_PREPARE},
             result);
     if (txn_table_needs_lookup(txns, db, command->label, command->label_free_until))
         return txn_fail_needs_archive(result);

@@ -40,26 +40,8 @@ int txn_lookup(const struct state *state, txn_id id, struct txn **txn, struct ap
     return state_txn_is_evicted(state, id) ? txn_fail_needs_archive(result) : 0;
 }
 
-static bool has_dropped_table(const struct state *state, const struct txn *txn)
+int txn_fail_label_used(const struct txn *owner, struct apply_result *result)
 {
-    for (uint32_t i = 0; i < txn->table_count; i++)
-        if (!table_is_live(catalog_table_by_id(&state->catalog, txn->tables[i].table)))
-            return true;
-    return false;
-}
-
-int txn_fail_label_used(const struct state *state, const struct txn *owner,
-                        struct apply_result *result)
-{
-    /* Clients take "already been used" to mean that their rows are loaded. The table is not named,
-     * because the user may have no privilege on it. */
-    if ((owner->state == TXN_COMMITTED || owner->state == TXN_VISIBLE) &&
-        has_dropped_table(state, owner))
-        return tg_fail(&result->msg, TG_EXISTS,
-                       "label '%s' belongs to transaction %" PRIu64
-                       ", whose table was dropped with its rows; recover that table, or load them "
-                       "with another label",
-                       owner->label, owner->id);
     txn_report(owner, result);
     return tg_fail(&result->msg, TG_LABEL_EXISTS,
                    "Label [%s] has already been used, relate to txn [%" PRIu64 "], status [%s].",

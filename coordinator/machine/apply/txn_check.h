@@ -17,8 +17,8 @@ int txn_lookup(const struct state *state, txn_id id, struct txn **txn, struct ap
 
 /* Doris's error messages. Connectors match on their text, so it must not change. */
 int txn_fail_not_found(txn_id txn, struct tg_errmsg *msg);
-int txn_fail_label_used(const struct state *state, const struct txn *owner,
-                        struct apply_result *result);
+/* If the owner has committed, the leader must call label_judge before it passes this on. */
+int txn_fail_label_used(const struct txn *owner, struct apply_result *result);
 int txn_fail_state(const struct txn *txn, struct tg_errmsg *msg);
 /* "transaction [ID] WHAT REASON", marked for command_redact_error(). msg is not NULL. */
 int txn_fail_with_reason(const struct txn *txn, int cause, const char *what, struct tg_errmsg *msg);

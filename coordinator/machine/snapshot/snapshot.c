@@ -18,42 +18,45 @@ static bool validate_header(void *record)
            load_leases_are_within(&state->load_leases, state->txn_low_water, state->next_txn);
 }
 
-#define HEADER_FIELDS(F)                                \
-    F(CHARS(UUID_BYTES), cluster_uuid)                  \
-    F(UINT(uint32_t), feature_level)                    \
-    F(UINT(uint64_t), seq)                              \
-    F(UINT(uint64_t), timestamp_us)                     \
-    F(UINT(uint64_t), batch_next_us)                    \
-    F(UINT(uint64_t), elapsed_ms)                       \
-    F(RECORD(age_map), ages)                            \
-    F(UINT(uint64_t), read_epoch)                       \
-    F(UINT(txn_id), txn_low_water)                      \
-    F(UINT(uint64_t), next_db)                          \
-    F(UINT(uint64_t), next_table)                       \
-    F(UINT(uint64_t), next_partition)                   \
-    F(UINT(uint64_t), next_tablet)                      \
-    F(UINT(uint64_t), next_txn)                         \
-    F(UINT(uint64_t), next_rowset)                      \
-    F(UINT(uint64_t), participants.next_epoch)          \
-    F(UINT(uint32_t), limits.running_txns_per_db_max)   \
-    F(UINT(uint32_t), limits.unpublished_per_table_max) \
-    F(UINT(uint64_t), limits.label_memory_max)          \
-    F(UINT(uint64_t), limits.label_keep_ms)             \
-    F(BOOL, limits.state_full)                          \
-    F(UINT(uint64_t), limits.precommit_timeout_ms)      \
-    F(UINT(uint64_t), limits.prepare_timeout_ms)        \
-    F(ADDED(RECORD(users)), users)                      \
-    F(ADDED(RECORD(jobs)), jobs)                        \
-    F(ADDED(CHARS(NAME_BYTES)), time_zone)              \
-    F(ADDED(UINT(uint32_t)), limits.tablets_max)        \
-    F(ADDED(RECORD(load_leases)), load_leases)          \
-    F(ADDED(UINT(uint64_t)), limits.archive_default_ms) \
-    F(ADDED(RECORD(age_map)), txn_ages)                 \
-    F(ADDED(UINT(txn_id)), txns.expired)                \
-    F(ADDED(UINT(uint64_t)), timeline.expired_us)       \
-    F(ADDED(RECORD(log_gaps)), gaps)                    \
-    F(ADDED(RECORD(name_history)), names)               \
-    F(ADDED(RECORD(id_skips)), txn_skips)
+#define HEADER_FIELDS(F)                                  \
+    F(CHARS(UUID_BYTES), cluster_uuid)                    \
+    F(UINT(uint32_t), feature_level)                      \
+    F(UINT(uint64_t), seq)                                \
+    F(UINT(uint64_t), timestamp_us)                       \
+    F(UINT(uint64_t), batch_next_us)                      \
+    F(UINT(uint64_t), elapsed_ms)                         \
+    F(RECORD(age_map), ages)                              \
+    F(UINT(uint64_t), read_epoch)                         \
+    F(UINT(txn_id), txn_low_water)                        \
+    F(UINT(uint64_t), next_db)                            \
+    F(UINT(uint64_t), next_table)                         \
+    F(UINT(uint64_t), next_partition)                     \
+    F(UINT(uint64_t), next_tablet)                        \
+    F(UINT(uint64_t), next_txn)                           \
+    F(UINT(uint64_t), next_rowset)                        \
+    F(UINT(uint64_t), participants.next_epoch)            \
+    F(UINT(uint32_t), limits.running_txns_per_db_max)     \
+    F(UINT(uint32_t), limits.unpublished_per_table_max)   \
+    F(UINT(uint64_t), limits.label_memory_max)            \
+    F(UINT(uint64_t), limits.label_keep_ms)               \
+    F(BOOL, limits.state_full)                            \
+    F(UINT(uint64_t), limits.precommit_timeout_ms)        \
+    F(UINT(uint64_t), limits.prepare_timeout_ms)          \
+    F(ADDED(RECORD(users)), users)                        \
+    F(ADDED(RECORD(jobs)), jobs)                          \
+    F(ADDED(CHARS(NAME_BYTES)), time_zone)                \
+    F(ADDED(UINT(uint32_t)), limits.tablets_max)          \
+    F(ADDED(RECORD(load_leases)), load_leases)            \
+    F(ADDED(UINT(uint64_t)), limits.archive_default_ms)   \
+    F(ADDED(RECORD(age_map)), txn_ages)                   \
+    F(ADDED(UINT(txn_id)), txns.expired)                  \
+    F(ADDED(UINT(uint64_t)), timeline.expired_us)         \
+    F(ADDED(RECORD(log_gaps)), gaps)                      \
+    F(ADDED(RECORD(name_history)), names)                 \
+    F(ADDED(RECORD(id_skips)), txn_skips)                 \
+    F(ADDED(UINT(uint64_t)), limits.label_reuse_ms)       \
+    F(ADDED(UINT(uint64_t)), limits.old_labels_bytes_max) \
+    F(ADDED(RECORD(label_filter)), txns.old_labels)
 static RECORD_DEFINE_AS(header_record, struct state, HEADER_FIELDS, .validate = validate_header);
 
 /* ---- Participants and coordinators: an array of a few fields, then one record per node ---- */

@@ -12,6 +12,7 @@ enum {
     BLOCK_WORDS = 8, /* of 32 bits; a label sets one bit in each */
     BLOCK_BYTES = 4 * BLOCK_WORDS,
     BYTES_PER_LABEL = 3,
+    SPARSE_BYTES_PER_LABEL = 8,
     GENERATION_BYTES_MIN = 4096,
     /* A generation spans at most this fraction of a label's lifetime, and of the memory limit. */
     GENERATION_SHARE = 8
@@ -59,6 +60,9 @@ static bool may_contain(const struct label_generation *generation, const struct 
 bool label_filter_may_contain(const struct label_filter *filter, db_id db, const char *label)
 {
     struct digest hash = hash_label(db, label);
+    /* Each generation costs a cache miss. This lets them overlap. */
+    for (uint32_t i = 0; i < filter->count; i++)
+        __builtin_prefetch(block_of(&filter->generations[i], &hash));
     for (uint32_t i = 0; i < filter->count; i++) {
         if (may_contain(&filter->generations[i], &hash))
             return true;
@@ -94,38 +98,65 @@ txn_id label_filter_lowest_id(const struct label_filter *filter)
     return lowest;
 }
 
-/* Returns the size of the generation to start for a label, or 0 to go on with the newest. A new one
- * has room for twice the labels of its predecessor, so sizes follow the transaction rate. */
+/* Whether the newest generation can take a label of `each` bytes. */
+static bool has_room(const struct label_filter *filter, uint32_t each, uint64_t ended_ms,
+                     uint64_t keep_ms)
+{
+    const struct label_generation *newest = &filter->generations[filter->count - 1];
+    return !newest->lost && newest->labels < newest->size / each &&
+           ended_ms <= newest->first_ms + keep_ms / GENERATION_SHARE;
+}
+
+/* A new generation has room for twice the labels of its predecessor, so sizes follow the
+ * transaction rate. */
+static uint32_t successor_size(const struct label_filter *filter, uint32_t each, uint64_t bytes_max)
+{
+    const uint64_t labels = filter->count > 0 ? filter->generations[filter->count - 1].labels : 0;
+    uint32_t size = GENERATION_BYTES_MIN;
+    while (size / each / 2 < labels && size < LABEL_GENERATION_BYTES_MAX &&
+           size <= bytes_max / GENERATION_SHARE / 2)
+        size *= 2;
+    return size;
+}
+
+/* Returns the size of the generation to start for a label, or 0 to go on with the newest. */
 static uint32_t next_size(const struct label_filter *filter, uint64_t ended_ms, uint64_t keep_ms,
                           uint64_t bytes_max, bool is_dense)
 {
-    uint32_t size = GENERATION_BYTES_MIN;
     if (filter->count == 0)
-        return size;
+        return GENERATION_BYTES_MIN;
     const struct label_generation *newest = &filter->generations[filter->count - 1];
     const uint32_t each =
         is_dense && newest->size == LABEL_GENERATION_BYTES_MAX ? 2 : BYTES_PER_LABEL;
-    if (!newest->lost && newest->labels < newest->size / each &&
-        ended_ms <= newest->first_ms + keep_ms / GENERATION_SHARE)
+    if (has_room(filter, each, ended_ms, keep_ms))
         return 0;
-    while (size / BYTES_PER_LABEL / 2 < newest->labels && size < LABEL_GENERATION_BYTES_MAX &&
-           size <= bytes_max / GENERATION_SHARE / 2)
-        size *= 2;
+    const uint32_t size = successor_size(filter, BYTES_PER_LABEL, bytes_max);
     /* A second generation is always allowed, or the only one could never expire. */
     bool fits = filter->count == 1 || label_filter_bytes(filter) + size <= bytes_max;
     return fits && filter->count < LABEL_GENERATIONS_MAX ? size : 0;
 }
 
-void label_filter_add(struct label_filter *filter, const struct txn *txn, uint64_t keep_ms,
-                      uint64_t bytes_max, bool is_dense)
+static void start_generation(struct label_filter *filter, const struct txn *txn, uint32_t size)
 {
-    uint32_t size = next_size(filter, txn->final_elapsed_ms, keep_ms, bytes_max, is_dense);
-    if (size > 0)
-        filter->generations[filter->count++] =
-            (struct label_generation){.lowest_id = txn->id,
-                                      .first_ms = txn->final_elapsed_ms,
-                                      .size = size,
-                                      .bits = tg_must_calloc(size, 1)};
+    filter->generations[filter->count++] =
+        (struct label_generation){.lowest_id = txn->id,
+                                  .first_ms = txn->final_elapsed_ms,
+                                  .size = size,
+                                  .bits = tg_must_calloc(size, 1)};
+}
+
+static void drop_oldest(struct label_filter *filter)
+{
+    struct label_generation *oldest = filter->generations;
+    free(oldest->bits);
+    filter->count--;
+    memmove(oldest, oldest + 1, filter->count * sizeof *oldest);
+    filter->generations[filter->count] = (struct label_generation){0};
+    filter->has_expired = true;
+}
+
+static void add_to_newest(struct label_filter *filter, const struct txn *txn)
+{
     struct label_generation *newest = &filter->generations[filter->count - 1];
     struct digest hash = hash_label(txn->db, txn->label);
     uint8_t *block = block_of(newest, &hash);
@@ -136,16 +167,41 @@ void label_filter_add(struct label_filter *filter, const struct txn *txn, uint64
     newest->last_ms = MAX(newest->last_ms, txn->final_elapsed_ms);
 }
 
+void label_filter_add(struct label_filter *filter, const struct txn *txn, uint64_t keep_ms,
+                      uint64_t bytes_max, bool is_dense)
+{
+    uint32_t size = next_size(filter, txn->final_elapsed_ms, keep_ms, bytes_max, is_dense);
+    if (size > 0)
+        start_generation(filter, txn, size);
+    add_to_newest(filter, txn);
+}
+
+void label_filter_add_sparse(struct label_filter *filter, const struct txn *txn, uint64_t keep_ms,
+                             uint64_t bytes_max)
+{
+    if (filter->count == 0 ||
+        !has_room(filter, SPARSE_BYTES_PER_LABEL, txn->final_elapsed_ms, keep_ms)) {
+        const uint32_t size = successor_size(filter, SPARSE_BYTES_PER_LABEL, bytes_max);
+        label_filter_shrink(filter, bytes_max - MIN(size, bytes_max));
+        if (size > bytes_max)
+            return;
+        if (filter->count == LABEL_GENERATIONS_MAX)
+            drop_oldest(filter);
+        start_generation(filter, txn, size);
+    }
+    add_to_newest(filter, txn);
+}
+
+void label_filter_shrink(struct label_filter *filter, uint64_t bytes_max)
+{
+    while (label_filter_bytes(filter) > bytes_max)
+        drop_oldest(filter);
+}
+
 void label_filter_expire(struct label_filter *filter, uint64_t elapsed_ms, uint64_t keep_ms)
 {
-    struct label_generation *oldest = filter->generations;
-    while (filter->count > 0 && elapsed_ms - oldest->last_ms >= keep_ms) {
-        free(oldest->bits);
-        filter->count--;
-        memmove(oldest, oldest + 1, filter->count * sizeof *oldest);
-        filter->generations[filter->count] = (struct label_generation){0};
-        filter->has_expired = true;
-    }
+    while (filter->count > 0 && elapsed_ms - filter->generations[0].last_ms >= keep_ms)
+        drop_oldest(filter);
 }
 
 void label_filter_set_lost(struct label_filter *filter)

@@ -6,7 +6,11 @@
  * "Cache-, Hash- and Space-Efficient Bloom Filters", 2007). Labels go into the newest generation,
  * and a generation is dropped once all its labels have expired. A full generation uses 3 bytes per
  * label and has a false positive rate of about 0.02 %. At the memory limit the newest one is
- * overfilled, which only causes more lookups. */
+ * overfilled, which only causes more lookups.
+ *
+ * A second filter keeps committed labels for months, in the memory that is left. It must not add
+ * noticeably to the lookups, so it uses 8 bytes per label, for 0.0001 % in each generation, and is
+ * never overfilled: at its limit, it drops the oldest generation. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_LABEL_FILTER_H
 #define TG_COORDINATOR_MACHINE_STATE_LABEL_FILTER_H
 
@@ -47,6 +51,11 @@ txn_id label_filter_lowest_id(const struct label_filter *filter);
  * generation of the largest size takes 2 bytes per label, for 0.13 % of false positives. */
 void label_filter_add(struct label_filter *filter, const struct txn *txn, uint64_t keep_ms,
                       uint64_t bytes_max, bool is_dense);
+/* Adds a label to the second filter, and drops the oldest generations that exceed bytes_max. */
+void label_filter_add_sparse(struct label_filter *filter, const struct txn *txn, uint64_t keep_ms,
+                             uint64_t bytes_max);
+/* Drops the oldest generations until the rest take at most bytes_max. */
+void label_filter_shrink(struct label_filter *filter, uint64_t bytes_max);
 void label_filter_expire(struct label_filter *filter, uint64_t elapsed_ms, uint64_t keep_ms);
 /* Records that the archive has lost rows. It is unknown which. */
 void label_filter_set_lost(struct label_filter *filter);

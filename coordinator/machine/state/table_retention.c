@@ -35,6 +35,8 @@ const char *table_retention_check(const struct table_retention *retention, versi
 RECORD_DEFINE(savepoint, SAVEPOINT_FIELDS, );
 RECORD_DEFINE(restore, RESTORE_FIELDS, );
 RECORD_DEFINE(revert, REVERT_FIELDS, );
+RECORD_DEFINE(undo, UNDO_FIELDS, );
+RECORD_DEFINE(past_undos, PAST_UNDOS_FIELDS, );
 RECORD_DEFINE(hold, HOLD_FIELDS, );
 RECORD_DEFINE(rebucket, REBUCKET_FIELDS, );
 RECORD_DEFINE(table_action, TABLE_ACTION_FIELDS, );
@@ -156,6 +158,7 @@ size_t table_retention_bytes(const struct table_retention *retention)
            retention->hold_count * sizeof *retention->holds +
            retention->restore_count * sizeof *retention->restores +
            retention->revert_count * sizeof *retention->reverts +
+           retention->past_undos.count * sizeof *retention->past_undos.list +
            retention->hidden.count * sizeof *retention->hidden.list +
            retention->action_count * sizeof *retention->actions;
 }

@@ -19,6 +19,7 @@ enum {
     HOLDS_RESERVED = 32, /* holds beyond HOLDS_MAX, for backups */
     RESTORES_MAX = 4096,
     REVERTS_MAX = 4096,
+    PAST_UNDOS_MAX = 1024,
     ACTIONS_PER_KIND_MAX = 32
 };
 
@@ -56,6 +57,19 @@ RECORD_DECLARE(restore, RESTORE_FIELDS);
     F(UINT(version_t), read) /* UNIQUE: its rows depend on the tombstones above this version */ \
     F(ADDED(BOOL), replays_updates) /* its rows have RULE_COPIED; since feature level 3 */
 RECORD_DECLARE(revert, REVERT_FIELDS);
+
+/* `version` restored `target`, or reverted it. */
+#define UNDO_FIELDS(F)          \
+    F(UINT(version_t), version) \
+    F(UINT(version_t), target)  \
+    F(BOOL, is_restore)
+RECORD_DECLARE(undo, UNDO_FIELDS);
+
+/* The newest restores and reverts up to issued.horizon; see undo_history.h. */
+#define PAST_UNDOS_FIELDS(F)                           \
+    F(LIST(RECORD(undo), count, PAST_UNDOS_MAX), list) \
+    F(UINT(version_t), known_from) /* an undo of an earlier version may be missing */
+RECORD_DECLARE(past_undos, PAST_UNDOS_FIELDS);
 
 enum action_kind {
     ACTION_COMPACT,
@@ -122,7 +136,8 @@ RECORD_DECLARE(table_action, TABLE_ACTION_FIELDS);
     F(ADDED(UINT(version_t)), expired_restore)                                                    \
     F(ADDED(UINT(uint64_t)), clustering_loads)                         /* the table property */   \
     F(ADDED(LIST(RECORD(revert), revert_count, REVERTS_MAX)), reverts) /* above issued.horizon */ \
-    F(ADDED(RECORD(hidden_loads)), hidden)
+    F(ADDED(RECORD(hidden_loads)), hidden)                                                        \
+    F(ADDED(RECORD(past_undos)), past_undos)
 RECORD_DECLARE(table_retention, TABLE_RETENTION_FIELDS);
 
 /* Checks the invariants (base/invariant.h). `visible` is the table's latest version. A snapshot

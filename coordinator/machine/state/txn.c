@@ -8,6 +8,7 @@
 #include "common/base/invariant.h"
 #include "common/base/search.h"
 #include "common/codec/msgpack.h"
+#include "common/proto/txn_2pc_response.h"
 #include "coordinator/machine/state/catalog.h"
 
 void txn_free(struct txn *txn)
@@ -145,6 +146,11 @@ const char *txn_new_overwrites(const struct txn *txn, uint32_t count, table_id t
                        : NULL;
     }
     return commit_options->partitions;
+}
+
+bool txn_is_from_client(const struct txn *txn)
+{
+    return (txn->load_count > 0 || txn->explicit_begin) && txn_label_is_valid(txn->label);
 }
 
 bool txn_has_expired(const struct txn *txn, uint64_t elapsed_ms, uint64_t keep_ms)

@@ -139,6 +139,8 @@ enum overwrite txn_overwrites(const struct txn *txn, table_id table);
  * repeats the last such list among the transaction's first `count` loads of the table. */
 const char *txn_new_overwrites(const struct txn *txn, uint32_t count, table_id table,
                                const struct commit_options *commit_options);
+/* True if a client chose or was given the label. False for DDL and the cluster's own loads. */
+bool txn_is_from_client(const struct txn *txn);
 /* True if the transaction ended at least keep_ms before the elapsed time elapsed_ms. */
 bool txn_has_expired(const struct txn *txn, uint64_t elapsed_ms, uint64_t keep_ms);
 /* The table version that the transaction created; 0 before COMMITTED or for another table. */

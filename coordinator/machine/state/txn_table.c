@@ -85,7 +85,15 @@ bool txn_table_needs_lookup(const struct txn_table *txns, db_id db, const char *
                             uint64_t free_until)
 {
     return db != SYSTEM_DB_ID && free_until < txns->evicted &&
-           label_filter_may_contain(&txns->evicted_labels, db, label);
+           (label_filter_may_contain(&txns->evicted_labels, db, label) ||
+            label_filter_may_contain(&txns->old_labels, db, label));
+}
+
+void txn_table_set_archive_lost(struct txn_table *txns)
+{
+    label_filter_set_lost(&txns->evicted_labels);
+    if (txns->old_labels.count > 0) /* it must stay zero below feature level 4 */
+        label_filter_set_lost(&txns->old_labels);
 }
 
 static struct txn_request *find_request(const struct txn_table *txns, const struct request_key *key)
@@ -320,6 +328,7 @@ void txn_table_close(struct txn_table *txns)
     free_list(&txns->finished);
     free_list(&txns->system);
     record_close(label_filter_record, &txns->evicted_labels);
+    record_close(label_filter_record, &txns->old_labels);
     txn_index_close(&txns->by_label);
     txn_index_close(&txns->by_request);
     txn_index_close(&txns->by_fence);

@@ -49,7 +49,10 @@ struct txn_table {
     /* Transactions evicted from the front of the finished list so far; all are in the archive. The
      * n-th transaction to finish has position n. */
     uint64_t evicted;
-    struct label_filter evicted_labels;
+    struct label_filter evicted_labels; /* all of them, for label_keep_ms */
+    /* The committed labels of clients among them, for label_reuse_ms. It only uses spare memory, so
+     * state_bytes does not count it. */
+    struct label_filter old_labels;
     txn_id expired; /* no record with a higher id has been deleted; see archive_expiry.h */
     /* The last finished loads of the archive itself, kept for retries. They are not archived. */
     struct txn_list system;
@@ -77,6 +80,8 @@ void txn_list_remove(struct txn_list *list, struct txn *txn);
 void txn_table_add_finished(struct txn_table *txns, struct txn *txn);
 /* Removes the first finished transaction and frees it. */
 void txn_table_evict(struct txn_table *txns);
+/* Records that the archive has lost rows. It is unknown which. */
+void txn_table_set_archive_lost(struct txn_table *txns);
 /* Interns the user name of one transaction. The result lives until that transaction leaves the
  * table. */
 const char *txn_table_user(struct txn_table *txns, const char *name);

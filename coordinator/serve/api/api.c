@@ -40,7 +40,7 @@ static void post_load(void *ctx, struct http_exchange *exchange, const struct ht
 
 static void put_2pc(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    api_txn_2pc(api_request_open(ctx, exchange), params->value[0]);
+    api_txn_2pc(api_request_open(ctx, exchange), params->value[0], http_param(params, "{table}"));
 }
 
 static void get_read(void *ctx, struct http_exchange *exchange, const struct http_params *params)
@@ -82,11 +82,13 @@ static void query_label(void *ctx, struct http_exchange *exchange, const struct 
                         enum query_kind kind)
 {
     struct api_request *request = api_request_accept(ctx, exchange);
-    char label[HTTP_PARAM_BYTES] = "";
+    char label[HTTP_PARAM_BYTES] = "", table[HTTP_PARAM_BYTES] = "";
 
+    if (kind == QUERY_LOAD_STATE)
+        http_query_text(&request->query, "table", table, sizeof table);
     if (!http_query_text(&request->query, "label", label, sizeof label) || label[0] == '\0')
         http_query_fail(&request->query, "No label selected");
-    api_request_query(request, kind, params->value[0], "", label, slice_of(NULL, 0));
+    api_request_query(request, kind, params->value[0], table, label, slice_of(NULL, 0));
 }
 
 static void get_load_state(void *ctx, struct http_exchange *exchange,

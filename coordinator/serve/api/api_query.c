@@ -120,6 +120,8 @@ static void respond_write(struct api_request *request, const struct msg_sql_repl
             buf_printf(&json, ",\"expired_rows\":%" PRIu64, write->expired_rows);
         if (write->generated_id != 0)
             buf_printf(&json, ",\"insert_id\":%" PRIu64, write->generated_id);
+        if (write->version != 0)
+            buf_printf(&json, ",\"version\":%" PRIu64, write->version);
         buf_printf(&json, ",\"txn_id\":%" PRIu64 ",\"state\":\"%s\",\"label\":", write->txn,
                    write->visible ? "VISIBLE" : "COMMITTED");
         json_append_cstr(&json, write->label);

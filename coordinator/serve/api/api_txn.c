@@ -26,6 +26,7 @@ static void on_reply(struct api_request *request, const struct rpc_reply *respon
         err = TG_UNKNOWN_OUTCOME;
     if (err == 0) {
         respond(request, 200, &reply);
+        msg_txn_2pc_reply_close(&reply);
     } else if (tg_err_may_have_applied(err)) {
         http_exchange_abort(request->exchange);
     } else {
@@ -34,11 +35,11 @@ static void on_reply(struct api_request *request, const struct rpc_reply *respon
     }
 }
 
-void api_txn_2pc(struct api_request *request, const char *db)
+void api_txn_2pc(struct api_request *request, const char *db, const char *table)
 {
     const struct http_request *http = http_exchange_request(request->exchange);
     const struct frontend_options *options = &request->frontend->options;
-    struct txn_2pc_headers headers = {0};
+    struct txn_2pc_headers headers = {.table = table};
     struct msg_txn_2pc_reply refusal;
     struct msg_txn_2pc *message = &request->two_phase;
     http_request_read_headers(http, txn_2pc_header_names, TXN_HEADER_COUNT, headers.values,

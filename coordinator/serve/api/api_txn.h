@@ -5,6 +5,6 @@
 
 #include "coordinator/serve/api/api_request.h"
 
-void api_txn_2pc(struct api_request *request, const char *db);
+void api_txn_2pc(struct api_request *request, const char *db, const char *table);
 
 #endif

@@ -20,6 +20,7 @@
 #include "common/types/time_zone.h"
 #include "coordinator/machine/state/backup_holds.h"
 #include "coordinator/machine/state/horizon.h"
+#include "coordinator/machine/state/label_verdict.h"
 #include "coordinator/machine/state/replication.h"
 #include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/serve/ops/op_call.h"
@@ -53,19 +54,13 @@ static uint64_t next_object(const struct state *state)
                MAX(state->next_partition, state->next_tablet));
 }
 
-/* Otherwise it belongs to a statement such as ALTER, a rebucketing or a Routine Load. */
-static bool is_from_client(const struct txn *txn)
-{
-    return (txn->load_count > 0 || txn->explicit_begin) && txn_label_is_valid(txn->label);
-}
-
 /* ---- _backup ---- */
 
 /* Columns, partitions and Kafka offsets change at the commit, and a backup reads the visible versions. */
 static int check_settled(const struct state *state, db_id db, struct tg_errmsg *msg)
 {
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next)
-        if (txn->db == db && txn->state == TXN_COMMITTED && !is_from_client(txn))
+        if (txn->db == db && txn->state == TXN_COMMITTED && !txn_is_from_client(txn))
             return tg_fail(msg, TG_BUSY, "%s is not visible yet; retry later", txn->label);
     return 0;
 }
@@ -256,7 +251,7 @@ static void print_labels_in(const struct txn_list *list, db_id db, enum txn_stat
                             struct json_writer *out)
 {
     for (const struct txn *txn = list->first; txn != NULL; txn = txn->next)
-        if (txn->db == db && txn->state == state && is_from_client(txn))
+        if (txn->db == db && txn->state == state && txn_is_from_client(txn))
             json_writer_str(out, txn->label);
 }
 
@@ -793,19 +788,33 @@ static bool was_visible(void *data, const struct txn *txn)
     const struct op_call *call = data;
 
     return txn->state == TXN_VISIBLE && txn->visible_us <= op_call_arg(call, "time_us")->number &&
-           is_from_client(txn);
+           txn_is_from_client(txn);
 }
 
-/* Only the client knows which tables its snapshot has: one may have been dropped or recovered since. */
-static void print_label_tables(const struct txn *newest, txn_id end, struct json_writer *out)
+/* Whether the backup may lack the transaction's rows in this table because they were undone or lost. */
+static bool lacks_rows(const struct op_call *call, const struct txn *txn, table_id id)
+{
+    const struct table *table = catalog_stored_table(&op_state(call)->catalog, id);
+
+    if (table == NULL)
+        return false;
+    const version_t at = table_version_at(table, op_call_arg(call, "time_us")->number);
+    return label_undo_status(txn, table, MAX(at, table->times_archived)) != UNDO_NONE ||
+           table_version_is_lost(table, txn_table_version(txn, id));
+}
+
+/* Only the client knows which tables its snapshot has: one may have been dropped or recovered since.
+ * No snapshot has table 0, which stands for one that lacks the rows. */
+static void print_label_tables(const struct op_call *call, txn_id end, struct json_writer *out)
 {
     json_member_array(out, "tables");
-    for (const struct txn *txn = newest; txn != NULL; txn = txn->older_label) {
+    for (const struct txn *txn = call->txns; txn != NULL; txn = txn->older_label) {
         if (txn->id >= end)
             continue;
         json_writer_array(out);
         for (uint32_t i = 0; i < txn->table_count; i++)
-            json_writer_uint(out, txn->tables[i].table);
+            json_writer_uint(
+                out, lacks_rows(call, txn, txn->tables[i].table) ? 0 : txn->tables[i].table);
         json_writer_array_end(out);
     }
     json_writer_array_end(out);
@@ -844,7 +853,7 @@ static int print_labels(const struct op_call *call, struct json_writer *out, str
         json_writer_str(out, line);
     }
     json_writer_array_end(out);
-    print_label_tables(call->txns, end, out);
+    print_label_tables(call, end, out);
     json_writer_object_end(out);
     return 0;
 }

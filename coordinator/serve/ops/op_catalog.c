@@ -4,9 +4,26 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "coordinator/machine/state/label_verdict.h"
 #include "coordinator/machine/state/read_point.h"
 #include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/serve/ops/op_call.h"
+
+/* Responds as a load into the table would be judged, however old the label is. */
+static int print_verdict(const struct op_call *call, struct json_writer *out, struct tg_errmsg *msg)
+{
+    const struct state *state = op_state(call);
+    const struct database *db = catalog_database_by_id(&state->catalog, call->txns->db);
+    const struct table *table = db != NULL ? catalog_table(db, call->table) : NULL;
+    const struct label_request request = {
+        .user = call->user, .tables = &(table_id){table != NULL ? table->id : 0}, .table_count = 1};
+    struct stored_load stored;
+    const int err = label_judge(state, call->txns, &request, &stored, msg);
+
+    if (err == 0)
+        json_writer_str(out, txn_state_job_status((enum txn_state)call->txns->state));
+    return err;
+}
 
 /* The state of the newest transaction with the label, or UNKNOWN. */
 static int print_load_state(const struct op_call *call, struct json_writer *out,
@@ -14,7 +31,8 @@ static int print_load_state(const struct op_call *call, struct json_writer *out,
 {
     const struct txn *txn = call->txns;
 
-    (void)msg;
+    if (call->table[0] != '\0' && txn != NULL && txn_state_is_committed((enum txn_state)txn->state))
+        return print_verdict(call, out, msg);
     json_writer_str(out, txn_state_name(txn != NULL ? (enum txn_state)txn->state : TXN_UNKNOWN));
     return 0;
 }

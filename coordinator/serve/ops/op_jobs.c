@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/txn_check.h"
+#include "coordinator/machine/state/label_verdict.h"
 #include "coordinator/serve/ops/op_call.h"
 #include "sql/parser/job_settings.h"
 
@@ -242,17 +243,36 @@ static int build_control(const struct op_call *call, const struct database *db,
 
 static op_step propose_job;
 
+/* Fails a Broker Load whose label is taken (rule 34: FINISHED is true). */
+static void fail_used_label(struct op_call *call, const struct txn *owner)
+{
+    const struct job *job = &call->draft.job;
+    table_id tables[TABLES_PER_TXN_MAX];
+    const struct label_request request = {
+        .user = call->user, .tables = tables, .table_count = job->target_count};
+    struct stored_load stored = {0};
+    struct apply_result used;
+    int err = txn_fail_label_used(owner, &used);
+
+    for (uint32_t i = 0; i < job->target_count; i++)
+        tables[i] = job->targets[i].table;
+    if (txn_state_is_committed((enum txn_state)owner->state) &&
+        label_judge(op_state(call), owner, &request, &stored, &used.msg) != 0)
+        err = TG_EXISTS;
+    stored_load_describe(&stored, &used.msg);
+    op_fail(call, err, &used.msg);
+}
+
 static void on_label_found(void *data, int err, const char *error, const struct txn *txn)
 {
     struct op_call *call = data;
     const struct state *state = op_state(call);
-    struct apply_result used;
 
     if (err != 0)
         op_fail(call, err, TG_ERRMSG(error));
     else if (txn != NULL && txn->state != TXN_ABORTED &&
-             !txn_has_expired(txn, state->elapsed_ms, state->limits.label_keep_ms))
-        op_fail(call, txn_fail_label_used(state, txn, &used), &used.msg);
+             (txn_table_find(&state->txns, txn->id) != NULL || label_is_taken_by(state, txn)))
+        fail_used_label(call, txn);
     else if (call->has_ddl)
         op_change_jobs(call);
     else
@@ -263,8 +283,10 @@ static void on_applied(struct consensus_request *request, int err,
                        const struct apply_result *result)
 {
     struct op_call *call = request->data;
+    const bool has_committed_label =
+        err == 0 && result->err == TG_LABEL_EXISTS && txn_state_is_committed(result->txn_state);
 
-    if (err == 0 && result->needs_archive) {
+    if (has_committed_label || (err == 0 && result->needs_archive)) {
         const struct txn_table *txns = &op_state(call)->txns;
 
         call->label_free_until = txns->evicted + txns->finished.count;

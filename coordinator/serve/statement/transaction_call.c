@@ -42,18 +42,13 @@ static void tell_participant(struct frontend *frontend, const struct sql_transac
     buf_close(&header);
 }
 
-static bool is_committed(enum txn_state state)
-{
-    return state == TXN_COMMITTED || state == TXN_VISIBLE;
-}
-
 static void finish(struct transaction_call *call, enum txn_state state)
 {
-    const bool is_decided = is_committed(state) || state == TXN_ABORTED;
+    const bool is_decided = txn_state_is_committed(state) || state == TXN_ABORTED;
 
     tell_participant(call->frontend, &call->transaction,
                      is_decided ? SQL_TXN_FORGET : SQL_TXN_ABORT);
-    if (is_committed(state))
+    if (txn_state_is_committed(state))
         call->err = 0;
     else if (is_decided && call->err == TG_UNKNOWN_OUTCOME)
         call->err = TG_TXN_ABORTED;
@@ -107,7 +102,7 @@ static void on_committed(void *data, const struct rpc_reply *response)
         call->err = tg_fail(&call->msg,
                             response->err == TG_UNREACHABLE ? TG_UNREACHABLE : TG_UNKNOWN_OUTCOME,
                             "%s", rpc_reply_reason(response, response->err));
-    } else if (is_committed(reply.state)) {
+    } else if (txn_state_is_committed(reply.state)) {
         call->commit = &reply;
         finish(call, reply.state);
         return;

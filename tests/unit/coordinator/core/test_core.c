@@ -369,11 +369,31 @@ static void test_diverged_coordinator_is_reported(void **state)
     assert_true(is_reported_diverged(&other, us + 500));
 }
 
+static uint64_t old_labels_bytes_max(void)
+{
+    fake_clock_advance_ms(&f.scene.clock, LEASE_MS / 2);
+    coordinator_core_tick(&f.core);
+    fake_consensus_run(f.scene.fake);
+    return coordinator_scene_state(&f.scene)->limits.old_labels_bytes_max;
+}
+
+static void test_old_labels_get_only_spare_memory(void **state)
+{
+    uint64_t *max = &f.core.context.options.state_memory_max;
+
+    (void)state;
+    assert_int_equal(old_labels_bytes_max(), *max / 16 * 5);
+    *max = state_bytes(coordinator_scene_state(&f.scene)) * 33 / 32;
+    assert_int_equal(old_labels_bytes_max(), 0);
+    assert_false(coordinator_scene_state(&f.scene)->limits.state_full);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_deposed_leader_resets_every_daemon),
+        TEST(test_old_labels_get_only_spare_memory),
         TEST(test_new_leader_renews_leases_and_waits_for_a_majority),
         TEST(test_new_leader_serves_reads_with_one_participant),
         TEST(test_old_log_is_neither_served_nor_changed),

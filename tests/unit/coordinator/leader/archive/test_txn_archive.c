@@ -129,7 +129,7 @@ static void ask_uuids(struct fixture *f)
         snprintf(condition, sizeof condition, "WHERE label = '%s%s'", heads[i], UUID);
         assert_int_equal(query(f, QUERY_STATEMENT, condition), 0);
         snprintf(condition, sizeof condition, "%s%s", heads[i], UUID);
-        assert_int_equal(begin(f, condition), TG_LABEL_EXISTS);
+        assert_int_equal(begin(f, condition), TG_EXISTS); /* its transaction wrote no table */
     }
     assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label LIKE '0_23abcd-45_7%'"), 0);
     assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label LIKE '%89ab'"), 0);
@@ -413,7 +413,7 @@ static void test_stale_verdict_is_refused(void **state)
     assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
     archive_all(f);
     memory_archive_complete(read, 0);
-    assert_int_equal(await(f), TG_LABEL_EXISTS);
+    assert_int_equal(await(f), TG_EXISTS); /* that transaction wrote no table */
 }
 
 static void test_eviction_during_a_search(void **state)

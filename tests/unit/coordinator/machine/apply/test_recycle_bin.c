@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "coordinator/machine/state/label_verdict.h"
 #include "coordinator/machine/state/move.h"
 #include "tests/lib/state_builder.h"
 
@@ -270,28 +271,32 @@ static void test_unfinished_transactions(void **state)
     assert_null(by_id(id));
 }
 
+/* Judges a load into the table with the label of transaction 1. */
+static int judge_label(const char *table)
+{
+    const struct label_request request = {
+        .user = "root", .tables = &state_builder_find(b, "d", table)->id, .table_count = 1};
+    struct stored_load stored;
+    assert_int_equal(state_builder_begin(b, 1, "d", table, "first", false), TG_LABEL_EXISTS);
+    return label_judge(&b->state, txn_table_find(&b->state.txns, 1), &request, &stored,
+                       &b->last.msg);
+}
+
 static void test_label_of_dropped_table_is_not_finished(void **state)
 {
     (void)state;
-    const struct command begin = {.type = COMMAND_TXN_BEGIN,
-                                  .begin = {.db = "d", .table = "t", .label = "first"}};
-    struct apply_result archived;
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "open", true), 0);
     drop("t");
     assert_int_equal(create("t", 1, NULL), 0);
-    assert_int_equal(state_builder_begin(b, 1, "d", "t", "first", false), TG_EXISTS);
+    assert_int_equal(judge_label("t"), TG_EXISTS);
     assert_says("whose table was dropped");
-    assert_int_equal(b->last.txn, 0);
-    assert_true(
-        state_archived_result(&b->state, &begin, txn_table_find(&b->state.txns, 1), &archived));
-    assert_int_equal(archived.err, TG_EXISTS);
     /* Connectors abort the transaction that this error names. */
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "open", true), TG_LABEL_EXISTS);
 
     assert_int_equal(recover("t", "old"), 0);
-    assert_int_equal(state_builder_begin(b, 1, "d", "old", "first", false), TG_LABEL_EXISTS);
+    assert_int_equal(judge_label("old"), 0);
     drop_for("old", 0);
-    assert_int_equal(state_builder_begin(b, 1, "d", "t", "first", false), TG_EXISTS);
+    assert_int_equal(judge_label("t"), TG_EXISTS);
 }
 
 static void test_entries_count_toward_limits(void **state)

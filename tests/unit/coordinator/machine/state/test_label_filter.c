@@ -69,11 +69,45 @@ static void test_labels_stay_until_they_expire(void **state)
     }
 }
 
+/* The memory is full several times over. */
+static void test_sparse_filter_drops_the_oldest(void **state)
+{
+    (void)state;
+    enum { BYTES_MAX = 512 << 10, LABELS = 200000, KEPT = BYTES_MAX / 8 * 3 / 4 };
+    struct label_filter filter = {0};
+    char label[16];
+    struct txn txn = {.db = 1, .label = label};
+
+    label[0] = '\0';
+    label_filter_add_sparse(&filter, &txn, 100 * LABELS, 0);
+    assert_true(filter.count == 0 && !filter.has_expired);
+    for (unsigned i = 1; i <= LABELS; i++) {
+        snprintf(label, sizeof label, "%u", i);
+        txn.final_elapsed_ms = i;
+        label_filter_add_sparse(&filter, &txn, 100 * LABELS, BYTES_MAX);
+        assert_true(label_filter_bytes(&filter) <= BYTES_MAX);
+    }
+    const unsigned first = (unsigned)filter.generations[0].first_ms;
+    assert_in_range(first, 2, LABELS - KEPT);
+    assert_int_equal(hits(&filter, 1, first, LABELS), LABELS - first + 1);
+    assert_in_range(hits(&filter, 2, 1, LABELS), 0, LABELS / 20000);
+
+    /* Each loss of the archive starts a generation. */
+    for (unsigned i = 0; i < 2 * LABEL_GENERATIONS_MAX; i++) {
+        label_filter_set_lost(&filter);
+        label_filter_add_sparse(&filter, &txn, 100 * LABELS, BYTES_MAX);
+    }
+    assert_int_equal(filter.count, LABEL_GENERATIONS_MAX);
+    label_filter_shrink(&filter, 0);
+    assert_int_equal(filter.count, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_size_and_false_positives),
         cmocka_unit_test(test_labels_stay_until_they_expire),
+        cmocka_unit_test(test_sparse_filter_drops_the_oldest),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
