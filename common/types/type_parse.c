@@ -34,7 +34,7 @@ static bool try_fast(struct column_type type, const char *text, uint32_t len,
         return type.precision <= DECIMAL_PRECISION_64_MAX &&
                fast_decimal(padded, len, type.scale, TYPE_POW10[type.precision], &value->i64);
     case TYPE_DATE: {
-        uint32_t date;
+        uint32_t date = 0;
         if (!fast_date(padded, len, &date))
             return false;
         value->i32 = (int32_t)date;
