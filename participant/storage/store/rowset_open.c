@@ -25,7 +25,7 @@ enum { TAILS_SOFT_BYTES = 48 * 1024 * 1024 };
 enum { STAGED_RECORD_BYTES = 64 };
 
 enum {
-    OPEN_BUCKETS = 8192,
+    OPEN_BUCKETS_MIN = 8192,
     OPEN_ROWSET_BYTES = 1024, /* of the struct and its digest */
     OPEN_HELD_MAX = 1024,     /* tablets being cloned at once */
     /* Dead transactions remembered. Late pieces of an evicted one are garbage-collected again. */
@@ -36,7 +36,8 @@ struct open_table {
     struct memory_budget *memory; /* may be NULL */
     atomic_size_t tail_bytes;     /* sum over all open rowsets */
     pthread_mutex_t lock;         /* protects everything below */
-    struct open_rowset *buckets[OPEN_BUCKETS];
+    struct open_rowset **buckets;
+    uint32_t bucket_count; /* a power of two */
     uint32_t count;
     txn_id low_water;
     uint32_t held_count;
@@ -50,6 +51,8 @@ struct open_table *open_table_init(struct memory_budget *memory)
 {
     struct open_table *created = tg_must_calloc(1, sizeof *created);
     created->memory = memory;
+    created->bucket_count = OPEN_BUCKETS_MIN;
+    created->buckets = tg_must_calloc(created->bucket_count, sizeof(struct open_rowset *));
     pthread_mutex_init(&created->lock, NULL);
     return created;
 }
@@ -67,7 +70,7 @@ void open_table_free(struct open_table *table)
 {
     if (table == NULL)
         return;
-    for (uint32_t i = 0; i < OPEN_BUCKETS; i++) {
+    for (uint32_t i = 0; i < table->bucket_count; i++) {
         while (table->buckets[i] != NULL) {
             struct open_rowset *open = table->buckets[i];
             table->buckets[i] = open->next;
@@ -75,13 +78,39 @@ void open_table_free(struct open_table *table)
         }
     }
     pthread_mutex_destroy(&table->lock);
+    free(table->buckets);
     free(table);
 }
 
 static struct open_rowset **bucket_of(struct open_table *table, tablet_id tablet, rowset_id rowset)
 {
     uint64_t mixed = (tablet * 0x9E3779B97F4A7C15u) ^ (rowset * 0xC2B2AE3D27D4EB4Fu);
-    return &table->buckets[(mixed >> 32) % OPEN_BUCKETS];
+    return &table->buckets[(mixed >> 32) & (table->bucket_count - 1)];
+}
+
+/* Keeps the chains short for lookups, and the buckets few for scans. Requires the table's lock. */
+static void resize_buckets(struct open_table *table)
+{
+    enum { FACTOR = 4 };
+    struct open_rowset **old = table->buckets;
+    const uint32_t old_count = table->bucket_count;
+
+    if (table->count > old_count * FACTOR)
+        table->bucket_count *= FACTOR;
+    else if (table->count < old_count / FACTOR && old_count > OPEN_BUCKETS_MIN)
+        table->bucket_count /= FACTOR;
+    else
+        return;
+    table->buckets = tg_must_calloc(table->bucket_count, sizeof(struct open_rowset *));
+    for (uint32_t i = 0; i < old_count; i++) {
+        for (struct open_rowset *open; (open = old[i]) != NULL;) {
+            struct open_rowset **bucket = bucket_of(table, open->tablet, open->rowset);
+            old[i] = open->next;
+            open->next = *bucket;
+            *bucket = open;
+        }
+    }
+    free(old);
 }
 
 /* Returns the link that points, or would point, to the rowset. Requires the table's lock. */
@@ -163,17 +192,28 @@ bool open_table_is_held(struct open_table *table, tablet_id tablet)
     return held;
 }
 
+/* Open rowsets are charged without waiting, like their tails. Their senders pay more for each, so only
+ * senders with far more memory than this node can make them fill its budget. Requires the lock. */
+static bool fills_budget(const struct open_table *table)
+{
+    return table->memory != NULL &&
+           (uint64_t)table->count * OPEN_ROWSET_BYTES >= table->memory->limit / 4 * 3;
+}
+
 int open_table_add(struct open_table *table, txn_id txn, rowset_id rowset, table_id of_table,
                    tablet_id tablet, struct open_rowset **open)
 {
     struct open_rowset *created = new_rowset(table, txn, rowset, of_table, tablet);
     int err = 0;
     pthread_mutex_lock(&table->lock);
+    resize_buckets(table);
     struct open_rowset **link = find_link(table, tablet, rowset);
     if (is_dead(table, txn) && !is_held(table, tablet))
         err = TG_REFUSED;
-    else if (table->count >= ROWSET_OPEN_MAX || *link != NULL)
+    else if (*link != NULL)
         err = TG_BUSY;
+    else if (fills_budget(table))
+        err = TG_NOMEM;
     if (err == 0) {
         *link = created;
         table->count++;
@@ -262,7 +302,7 @@ void open_table_kill(struct open_table *table, txn_id txn)
     struct open_rowset *killed = NULL;
     pthread_mutex_lock(&table->lock);
     table->dead[txn % OPEN_DEAD_MAX] = txn;
-    for (uint32_t i = 0; i < OPEN_BUCKETS && table->count > 0; i++) {
+    for (uint32_t i = 0; i < table->bucket_count && table->count > 0; i++) {
         struct open_rowset **link = &table->buckets[i];
         while (*link != NULL) {
             struct open_rowset *open = *link;
@@ -303,7 +343,7 @@ int open_table_txns(struct open_table *table, txn_id after, txn_id **txns, uint3
         *txns = malloc(table->count * sizeof **txns);
         err = *txns == NULL ? TG_NOMEM : 0;
     }
-    for (uint32_t i = 0; i < OPEN_BUCKETS && *txns != NULL; i++) {
+    for (uint32_t i = 0; i < table->bucket_count && *txns != NULL; i++) {
         for (struct open_rowset *open = table->buckets[i]; open != NULL; open = open->next) {
             if (open->txn > after)
                 (*txns)[(*count)++] = open->txn;

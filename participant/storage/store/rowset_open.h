@@ -53,8 +53,8 @@ void open_table_free(struct open_table *table);
 
 /* Returns a new reference, or NULL. */
 struct open_rowset *open_table_find(struct open_table *table, tablet_id tablet, rowset_id rowset);
-/* Creates an open rowset and returns a reference. Errors: TG_BUSY (already open, or ROWSET_OPEN_MAX
- * reached), TG_REFUSED (dead transaction). */
+/* Creates an open rowset and returns a reference. Errors: TG_BUSY (already open), TG_NOMEM
+ * (too many for the memory budget), TG_REFUSED (dead transaction). */
 int open_table_add(struct open_table *table, txn_id txn, rowset_id rowset, table_id of_table,
                    tablet_id tablet, struct open_rowset **open);
 /* Removes the rowset if present. Further use of it fails with `err`. */

@@ -21,10 +21,7 @@
 #include "participant/storage/store/store.h"
 #include "participant/storage/store/write_pace.h"
 
-enum {
-    ROWSET_INLINE_BYTES_MAX = 16 * 1024, /* largest content stored inline */
-    ROWSET_OPEN_MAX = 32 * 1024          /* rowsets being written at once */
-};
+enum { ROWSET_INLINE_BYTES_MAX = 16 * 1024 }; /* largest content stored inline */
 
 /* Called once, either on a writer thread, on the intent log's thread or synchronously. Must not
  * block. */
@@ -40,8 +37,8 @@ typedef void (*rowset_store_done)(void *data, int err);
  *   TG_DIGEST   a length or digest mismatch; the message's rowsets are discarded
  *   TG_REFUSED  the transaction is dead
  *   TG_NOSPACE  the map is full, or the disk is below its reserve
- *   TG_BUSY     overloaded, or the same seal is already in flight; retry
- *   TG_NOMEM
+ *   TG_BUSY     a writer's queue is full, which fails the rowset; or the same seal is in flight
+ *   TG_NOMEM    also if open rowsets alone would fill most of the node's memory budget
  *
  * Idempotent. Pieces of one rowset and tablet must not be submitted concurrently. Never waits for a
  * disk write, so it may be called on an event loop. */

@@ -290,6 +290,28 @@ static void test_open_rowsets_memory_bounded(void **state)
     buf_close(&content);
 }
 
+static void test_open_rowsets_are_limited_only_by_the_budget(void **state)
+{
+    struct fixture *fixture = *state;
+    enum { LIMIT = 64 << 20, ROWSETS = LIMIT / 4 * 3 / 1024 };
+    static struct memory_budget memory = {.limit = LIMIT};
+    const struct slice piece = slice_str("x");
+    uint64_t rowsets;
+    uint64_t bytes;
+    fixture->options.memory = &memory;
+    fixture_reopen(fixture);
+    for (uint64_t offset = 0; offset < 2;
+         offset++) /* each is found again after the table has grown */
+        for (tablet_id tablet = 1; tablet <= ROWSETS; tablet++)
+            assert_int_equal(fixture_send(fixture, 10, 1, tablet, offset, piece, NULL), 0);
+    assert_int_equal(atomic_load(&memory.used), ROWSETS * (1024 + 2));
+    assert_int_equal(fixture_send(fixture, 11, 2, 1, 0, piece, NULL), TG_NOMEM);
+    rowset_store_cancel(fixture->store, 10);
+    assert_int_equal(fixture_send(fixture, 11, 2, 1, 0, piece, NULL), 0);
+    rowset_store_open_count(fixture->store, &rowsets, &bytes);
+    assert_int_equal(rowsets, 1);
+}
+
 /* A replica must accept rows while requests hold all memory, because they may wait for it. */
 static void test_open_rowsets_are_charged_but_never_refused(void **state)
 {
@@ -442,6 +464,7 @@ int main(void)
         TEST(test_corrupt_cache_entry_evicted),
         TEST(test_corrupt_metadata_detected),
         TEST(test_open_rowsets_memory_bounded),
+        TEST(test_open_rowsets_are_limited_only_by_the_budget),
         TEST(test_open_rowsets_are_charged_but_never_refused),
         TEST(test_seals_are_atomic),
         TEST(test_seal_waits_for_durable_content),
