@@ -18,6 +18,7 @@ import tide
 CONNECT_S = 1
 ATTEMPT_S = 12  # longer than any delay that a target allows
 GIVE_UP_S = 20
+UPLOAD_S = 300
 KEYS = 10**6  # load n has the keys from n * KEYS on
 
 # `begin` is when the request was due. `error` is that of the first attempt, and `ok` is true if any
@@ -108,6 +109,36 @@ class Clients:
                     raise Refused(response)
             elif state == "Success":
                 self.visible[table] = number
+            self.acknowledged.add(number)
+
+        return attempt
+
+    def upload(self, table, rows, width, until):
+        """One attempt of a Flink subtask: sends its rows, and precommits and commits them at the
+        monotonic time `until`."""
+        number = next(self.numbers)
+        self.sent[table][number] = rows
+        headers = {
+            "label": f"l{number}",
+            "columns": f"i,v,k=cast(i as bigint)+{number * KEYS}",
+            "two_phase_commit": "true",
+            "Transfer-Encoding": "chunked",
+        }
+
+        def attempt():
+            path = f"/api/d/{table}/_stream_load"
+            with tide.send(self.cluster.participants[0].http, "PUT", path, headers) as sock:
+                sock.settimeout(UPLOAD_S)
+                sock.sendall(tide.chunk(rows_of(rows, width)))
+                time.sleep(max(0, until - time.monotonic()))
+                sock.sendall(tide.chunk(b""))
+                response = tide.read_response(sock).json()
+            if response["Status"] != "Success":
+                raise Refused(response["Message"])
+            commit = {"label": headers["label"], "txn_operation": "commit"}
+            response = self._send("PUT", "/api/d/_stream_load_2pc", commit, b"", UPLOAD_S).json()
+            if response.get("status") != "Success":
+                raise Refused(response)
             self.acknowledged.add(number)
 
         return attempt

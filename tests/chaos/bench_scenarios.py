@@ -209,6 +209,42 @@ def overload_without_expect(run, role):
     overload(run, disk_mbs(10))
 
 
+def checkpoints(run, subtasks, tablets, interval_s, megabytes):
+    """A Flink job on one participant. Each subtask sends its rows at the start of the interval, and
+    all end together. Meanwhile that participant gets a load of 2 MB each second."""
+    clients, rows = run.clients, int(megabytes * 10**4)
+    run.create_table("t", buckets=tablets)
+    run.create_table("other")
+    clients.nodes = run.cluster.participants[:1]
+    for count in (rows, 20000):
+        rows_of(count, 92)  # generated now, so that no request waits for it
+    begin, delays = time.monotonic(), []
+    with (
+        clients.open_loop("write", 1, lambda: clients.load("other", 20000, 92), retry=False),
+        ThreadPoolExecutor(subtasks) as pool,
+    ):
+        for _ in range(math.ceil(run.seconds / interval_s)):
+            until = time.monotonic() + interval_s
+            uploads = [clients.upload("t", rows, 92, until) for _ in range(subtasks)]
+            list(pool.map(partial(clients.perform, "upload", retry=False), uploads))
+            delays.append(time.monotonic() - until)
+    run.fault = period = (begin, time.monotonic())
+    clients.wait()
+    uploads, others = (clients.between(*period, kind) for kind in ("upload", "write"))
+    run.report(f"failed of {len(uploads)} uploads", failures(uploads), 0)
+    run.report("longest checkpoint, s", max(delays))
+    run.report("load of 2 MB p50, ms", latency_ms(others, 0.5))
+    run.report("load of 2 MB at most, ms", latency_ms(others, 1), 5000)
+
+
+def checkpoint_scenarios():
+    """Add --option participant:memory_bytes=2g for the participant of the Helm chart."""
+    for shape in ((200, 256, 30, 5), (200, 32, 30, 5), (200, 256, 10, 0.14), (16, 1024, 5, 1)):
+        subtasks, tablets, interval_s, _ = shape
+        name = f"overload-checkpoints-{subtasks}x{tablets}-{interval_s}s"
+        yield name, lambda run, shape=shape: checkpoints(run, *shape)
+
+
 def participant_away(run):
     clients, participants = run.clients, run.cluster.participants
     # With more participants than replicas, one bucket might have no replica on the victim.
@@ -354,6 +390,7 @@ HEAVY = {
     "overload-cpu": partial(
         overload, limit=partial(sickness.cpu_limit, cores=0.1), rows=10000, width=96
     ),
+    **dict(checkpoint_scenarios()),
     "repair-under-loads": participant_away,
     "repair-many-replicas": many_lagging,
     "repair-new-replicas": new_replicas,
