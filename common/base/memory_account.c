@@ -3,13 +3,7 @@
  * Waiters poll, so that releasing memory stays free of locks that requests share.
  *
  * Each budget knows how much its waiters hold. A waiter that would not fit even after all other accounts
- * had closed gives up, which breaks every cycle of waiters within a node.
- *
- * Some accounts may first borrow from the budget's parent. One borrows only while all the others together
- * owe at most borrow_bytes. As long as the parent has room, the last one that borrowed can therefore borrow
- * the rest of its own borrow_bytes. If that is enough, it finishes and frees its memory.
- * This is the safe state of Dijkstra's banker's algorithm (EWD 108).
- * A borrower's client may stop sending, though, so the others wait only while some borrower makes progress. */
+ * had closed gives up, which breaks every cycle of waiters within a node. */
 #include "common/base/memory_account.h"
 
 #include <pthread.h>
@@ -22,14 +16,6 @@
 
 enum { STEP_BYTES = 64 * 1024, POLL_MS = 10, STUCK_POLLS_MAX = 1000, CROWDED_POLLS = 200 };
 
-enum {
-    WAITERS_PER_POLL = 32, /* on average, at most this many wake in each POLL_MS */
-    /* A borrower takes this much more than it needs, and keeps up to BORROWER_FLOOR_MAX. Freed memory then lets a few
-     * accounts finish, instead of giving each waiter too little. */
-    BORROWER_EXTRA_BYTES = 2 * 1024 * 1024,
-    BORROWER_FLOOR_MAX = 8 * 1024 * 1024
-};
-
 /* The sixteenths of each budget that a charge leaves free. */
 enum { SPARE_GUARANTEED = 0, SPARE_SMALL = 1, SPARE_LARGE = 2, SPARE_RESERVE = 4 };
 
@@ -39,10 +25,9 @@ struct memory_account {
     pthread_mutex_t lock;     /* protects the fields below; never held while waiting */
     size_t used;              /* by all charges */
     size_t taken;             /* from the budget; at least `used` */
-    size_t borrowed;  /* the part of `taken` that is charged only to the budget's ancestors */
-    size_t floor;     /* the part of `taken` that is kept even if unused */
-    size_t charges;   /* and runs that refer to the account, which is freed after the last */
-    bool is_borrower; /* try_borrow() has succeeded */
+    size_t floor;             /* the part of `taken` that is kept even if unused */
+    size_t ceiling;           /* guaranteed by memory_account_set_headroom(), or 0 */
+    size_t charges; /* and runs that refer to the account, which is freed after the last */
     bool closed;
     bool refused;
     struct tg_errmsg refusal;
@@ -60,6 +45,7 @@ struct memory_account *memory_account_open(const struct memory_account_options *
     if (options->step_bytes == 0)
         a->options.step_bytes = STEP_BYTES;
     a->user = memory_budget_user(options->budget, options->user);
+    a->taken = options->prepaid_bytes;
     a->options.reserve_bytes = MIN(options->reserve_bytes, memory_account_limit(a) / 8);
     pthread_mutex_init(&a->lock, NULL);
     return a;
@@ -73,18 +59,13 @@ static void set_taken(struct memory_account *a, size_t taken)
     a->taken = taken;
 }
 
-/* Repays borrowed memory first. Requires the lock. */
+/* Keeps at least the prepaid bytes, which the owner releases. Requires the lock. */
 static void release_to(struct memory_account *a, size_t taken)
 {
-    struct memory_budget *budget = a->options.budget;
-    const size_t repaid = MIN(a->borrowed, a->taken - taken);
-
-    if (repaid > 0) {
-        memory_budget_release(budget->parent, repaid);
-        atomic_fetch_sub(&budget->borrowed, repaid);
-        a->borrowed -= repaid;
-    }
-    memory_budget_release(budget, a->taken - taken - repaid);
+    taken = MAX(taken, a->options.prepaid_bytes);
+    if (taken == a->taken)
+        return;
+    memory_budget_release(a->options.budget, a->taken - taken);
     set_taken(a, taken);
 }
 
@@ -156,11 +137,13 @@ uint64_t memory_account_limit(const struct memory_account *a)
     return limit;
 }
 
-uint64_t memory_available_for_large(struct memory_budget *budget, uint64_t user)
+void memory_account_set_headroom(struct memory_account *a, size_t bytes)
 {
-    if (budget == NULL)
-        return UINT64_MAX;
-    return memory_budget_share(budget, memory_budget_user(budget, user), SPARE_LARGE);
+    if (a == NULL)
+        return;
+    pthread_mutex_lock(&a->lock);
+    a->ceiling = bytes > 0 ? a->used + bytes : 0;
+    pthread_mutex_unlock(&a->lock);
 }
 
 struct memory_account *memory_account_current(void)
@@ -220,11 +203,8 @@ static bool try_grow(struct memory_account *a, size_t bytes, bool crowded)
                             memory_budget_limit_leaving(o->budget, SPARE_RESERVE))
             return false;
     }
-    const bool is_exempt =
-        want <= o->exempt_bytes &&
-        want - a->taken <= memory_budget_share(o->budget->parent, NULL, SPARE_LARGE);
     /* A thread outside the account, such as the loop with a finished chunk, can neither wait nor fail. */
-    const bool is_forced = want <= o->guaranteed_bytes || is_exempt || a != current;
+    const bool is_forced = want <= MAX(o->guaranteed_bytes, a->ceiling) || a != current;
     if (is_forced || !memory_budget_charge_leaving(o->budget, want - a->taken, spare)) {
         if (!is_forced &&
             (a->user == NULL || want - a->taken > memory_budget_share(o->budget, a->user, spare)))
@@ -235,44 +215,6 @@ static bool try_grow(struct memory_account *a, size_t bytes, bool crowded)
         a->floor = o->reserve_bytes;
     set_taken(a, want);
     a->used += bytes;
-    return true;
-}
-
-/* Whether only other borrowers can keep the account from growing. Requires the lock. */
-static bool may_borrow(const struct memory_account *a, size_t bytes)
-{
-    const size_t want = a->used + bytes + BORROWER_EXTRA_BYTES;
-
-    return !a->closed && a->used + bytes > a->taken &&
-           a->borrowed + want - a->taken <= a->options.borrow_bytes &&
-           want - a->taken <= memory_budget_share(a->options.budget->parent, NULL, SPARE_LARGE);
-}
-
-/* Grows from the budget if it has room again, and otherwise from its parent. Requires the lock and
- * may_borrow(). */
-static bool try_borrow(struct memory_account *a, size_t bytes)
-{
-    struct memory_budget *budget = a->options.budget;
-    const size_t want = a->used + bytes + BORROWER_EXTRA_BYTES, more = want - a->taken;
-
-    if (try_grow(a, bytes + BORROWER_EXTRA_BYTES, false)) {
-        a->used -= BORROWER_EXTRA_BYTES;
-    } else {
-        uint_fast64_t total = atomic_load(&budget->borrowed);
-
-        if (total - a->borrowed > a->options.borrow_bytes ||
-            !atomic_compare_exchange_strong(&budget->borrowed, &total, total + more))
-            return false;
-        if (!memory_budget_charge_leaving(budget->parent, more, SPARE_LARGE)) {
-            atomic_fetch_sub(&budget->borrowed, more);
-            return false;
-        }
-        a->borrowed += more;
-        a->used += bytes;
-        set_taken(a, want);
-    }
-    a->floor = MAX(a->floor, MIN(want, BORROWER_FLOOR_MAX));
-    a->is_borrower = true;
     return true;
 }
 
@@ -298,52 +240,24 @@ static void count_waiter(struct memory_budget *b, int change, size_t held)
     }
 }
 
-/* Waits for as long as only other borrowers are in the way. *idle_ms is the time since one of them
- * made progress. Requires the lock, but releases it meanwhile. */
-static bool wait_and_borrow(struct memory_account *a, size_t bytes, uint64_t *idle_ms)
-{
-    const struct memory_account_options *o = &a->options;
-
-    while (*idle_ms < o->borrow_idle_ms && !a->refused && !is_stopped(o) && may_borrow(a, bytes)) {
-        if (try_borrow(a, bytes))
-            return true;
-        const unsigned progress = atomic_load(&o->budget->borrower_progress);
-        const uint64_t others = atomic_fetch_add(&o->budget->borrow_waiters, 1);
-        const uint64_t ms = POLL_MS * (1 + others / WAITERS_PER_POLL);
-
-        sleep_unlocked(a, ms);
-        atomic_fetch_sub(&o->budget->borrow_waiters, 1);
-        *idle_ms = atomic_load(&o->budget->borrower_progress) == progress ? *idle_ms + ms : 0;
-    }
-    return false;
-}
-
 /* Requires the lock, but releases it meanwhile. */
 static bool wait_and_grow(struct memory_account *a, size_t bytes)
 {
     const struct memory_account_options *o = &a->options;
     const size_t held = a->taken;
     const size_t more = MAX(a->used + bytes, o->reserve_bytes) + o->step_bytes - held;
-    uint64_t stuck_polls = 0, crowded_polls = 0, idle_ms = 0;
+    uint64_t stuck_polls = 0, crowded_polls = 0;
     bool granted = false;
 
     if (a->refused || find_stuck(o->budget, held + more, SPARE_LARGE, false) != NULL)
         return false;
     count_waiter(o->budget, 1, held);
     for (uint64_t ms = 0; !granted && ms < o->wait_ms && !is_stopped(o); ms += POLL_MS) {
-        if (idle_ms < o->borrow_idle_ms && may_borrow(a, bytes)) {
-            /* Stalled reads are ended for the sake of waiters, which would not help this one. */
-            count_waiter(o->budget, -1, held);
-            granted = wait_and_borrow(a, bytes, &idle_ms);
-            count_waiter(o->budget, 1, held);
-            if (granted)
-                break;
-        }
         const struct memory_budget *stuck = find_stuck(o->budget, more, SPARE_LARGE, true);
 
         /* Other kinds of request may keep their part of an ancestor for hours, so an account that has its
          * reserve is also stuck once all that share its budget have waited for a while. */
-        if (stuck == NULL && a->floor > 0 && !a->is_borrower && ms >= CROWDED_POLLS * POLL_MS &&
+        if (stuck == NULL && a->floor > 0 && ms >= CROWDED_POLLS * POLL_MS &&
             atomic_load(&o->budget->waiters) > 1 &&
             atomic_load(&o->budget->used) < atomic_load(&o->budget->waiters_hold) + a->floor)
             stuck = o->budget;
@@ -413,8 +327,6 @@ bool memory_charge_set(struct memory_charge *charge, size_t bytes)
     if (bytes < charge->bytes)
         shrink(a, charge->bytes - bytes);
     const bool fits = bytes < charge->bytes || grow(a, bytes - charge->bytes);
-    if (fits && a->is_borrower && !a->closed)
-        atomic_fetch_add(&a->options.budget->borrower_progress, 1);
     if (fits) {
         a->charges = a->charges + (bytes > 0) - (charge->bytes > 0);
         *charge = (struct memory_charge){bytes > 0 ? a : NULL, bytes};

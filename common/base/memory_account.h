@@ -8,7 +8,7 @@
  * account, nothing is charged. tests/lib/memory_audit.c finds the allocations that lack a charge.
  *
  * Large accounts leave an eighth of each budget to small ones, and a user who holds little may use the
- * reserve of fair_share.h. A charge that does not fit may borrow or wait. It
+ * reserve of fair_share.h. A charge that does not fit may wait. It
  * gives up early if only other waiting accounts could free enough, so waiters do not deadlock. Do not
  * allocate charged memory while holding a lock that other requests need.
  *
@@ -25,18 +25,12 @@ struct memory_account_options {
     uint64_t user;                /* from fair_share_user(), or 0 */
     size_t small_bytes;           /* up to this, the account is small */
     size_t guaranteed_bytes;      /* granted even beyond the limits */
-    size_t exempt_bytes;          /* granted beyond the budget's limit while its parent has room */
+    size_t prepaid_bytes;         /* the first bytes, which the owner has charged to the budget */
     size_t step_bytes;            /* taken from the budget at a time; 0 for 64 KiB */
     /* What a large account is expected to need. It takes this much at once, and only if a quarter of
      * its own budget stays free, so that requests wait before they start instead of halfway. */
     size_t reserve_bytes;
-    uint64_t wait_ms; /* for each charge */
-    /* While its budget is full, the account may borrow this much from the budget's parent. The value
-     * is the same for all accounts of a budget that borrow, and together they borrow at most twice that. */
-    size_t borrow_bytes;
-    /* A charge waits for other borrowers until none has allocated or freed for this long, and then for
-     * wait_ms. Borrowing needs both times to be above 0. */
-    uint64_t borrow_idle_ms;
+    uint64_t wait_ms;           /* for each charge */
     const atomic_bool *stop[2]; /* optional; either ends a wait */
 };
 
@@ -63,10 +57,11 @@ struct memory_account *memory_account_current(void);
 size_t memory_account_used(struct memory_account *account);
 /* The lowest limit among the account's budget and its ancestors; UINT64_MAX for NULL. */
 uint64_t memory_account_limit(const struct memory_account *account);
-/* The bytes that an account above its small_bytes could take from `budget` now. They include the
- * reserve of fair_share.h unless `user` is 0. A NULL budget has no limit. */
-uint64_t memory_available_for_large(struct memory_budget *budget, uint64_t user);
 uint64_t memory_account_user(const struct memory_account *account);
+
+/* Guarantees the account `bytes` more than it uses now, even beyond the limits, until the next call.
+ * This is for an owner that needs memory in order to free more. */
+void memory_account_set_headroom(struct memory_account *account, size_t bytes);
 
 /* If `err` is TG_NOMEM and the account was refused memory, writes the reason to `msg` and returns true. */
 bool memory_account_explain(struct memory_account *account, int err, struct tg_errmsg *msg);

@@ -69,8 +69,14 @@ void memory_budget_release(struct memory_budget *budget, uint64_t bytes)
 
 bool memory_budget_resize(struct memory_budget *budget, uint64_t user, size_t *held, size_t bytes)
 {
+    return memory_budget_resize_leaving(budget, user, held, bytes,
+                                        user != 0 && bytes > SMALL_CHARGE_BYTES);
+}
+
+bool memory_budget_resize_leaving(struct memory_budget *budget, uint64_t user, size_t *held,
+                                  size_t bytes, unsigned spare)
+{
     struct memory_user *entry = memory_budget_user(budget, user);
-    const unsigned spare = entry != NULL && bytes > SMALL_CHARGE_BYTES;
 
     if (bytes < *held) {
         memory_budget_release(budget, *held - bytes);
@@ -102,7 +108,7 @@ struct memory_user *memory_budget_user(struct memory_budget *budget, uint64_t us
 }
 
 /* The part of `used` that counts against a user's reserve. Forced charges can take the largest user
- * beyond the limit, as when many uploads are admitted before any has allocated. That excess must
+ * beyond the limit, as when many small loads are open. That excess must
  * not use up the reserve of the other users. Holdings are known only for the whole node, so the result
  * errs on the high side. */
 static uint64_t without_excess(const struct memory_budget *budget, uint64_t limit, uint64_t used,
@@ -167,7 +173,7 @@ bool memory_budget_is_contended(const struct memory_budget *budget)
 int memory_budget_fail(const struct memory_budget *budget, uint64_t bytes, struct tg_errmsg *msg)
 {
     budget = fullest(budget);
-    const uint64_t used = atomic_load(&budget->used) + atomic_load(&budget->borrowed);
+    const uint64_t used = atomic_load(&budget->used);
 
     return tg_fail(msg, TG_NOMEM,
                    "memory limit exceeded: %s on this node use %" PRIu64 " of %" PRIu64

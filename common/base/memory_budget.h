@@ -34,9 +34,6 @@ struct memory_budget {
     atomic_uint_fast64_t peak;         /* of `used`, roughly, since memory_trim.h last reset it */
     atomic_uint waiters;               /* threads that wait for memory; see memory_account.h */
     atomic_uint_fast64_t waiters_hold; /* the memory that they hold */
-    atomic_uint_fast64_t borrowed;     /* from the parent, beside `used`; see memory_account.h */
-    atomic_uint borrow_waiters;        /* threads that wait to borrow; not among `waiters` */
-    atomic_uint borrower_progress;     /* changes whenever a borrower allocates or frees */
     atomic_uint_fast64_t cached; /* held by caches, beside `used`; under a third of the limit */
     struct memory_user users[MEMORY_USERS_MAX]; /* only in the root */
 };
@@ -64,6 +61,9 @@ void memory_budget_release(struct memory_budget *budget, uint64_t bytes);
  * time. A large charge leaves a sixteenth of each budget free, without which the other users would have no
  * reserve. */
 bool memory_budget_resize(struct memory_budget *budget, uint64_t user, size_t *held, size_t bytes);
+/* Like memory_budget_resize, but an increase leaves `spare` sixteenths of each budget free. */
+bool memory_budget_resize_leaving(struct memory_budget *budget, uint64_t user, size_t *held,
+                                  size_t bytes, unsigned spare);
 
 /* Finds or creates a user's entry. Returns NULL for user 0. */
 struct memory_user *memory_budget_user(struct memory_budget *budget, uint64_t user);

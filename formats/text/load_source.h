@@ -29,7 +29,7 @@ struct load_source {
     bool (*is_ahead)(struct load_source *source);
     /* Tells the source whether memory is short, so that it buffers less input. Returns the total
      * bytes to charge for its buffers, including those already allocated. Called on the load's thread.
-     * If NULL, the load assumes buffers as large as a full body queue. */
+     * If NULL, the load assumes the smallest body queue. If set, `read` can be repeated after TG_TIMEOUT. */
     size_t (*limit_buffers)(struct load_source *source, bool is_short);
     /* Called when the load is ready for the body. May be NULL. */
     void (*accept)(struct load_source *source);

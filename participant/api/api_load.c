@@ -365,6 +365,18 @@ static void probe_client(void *data)
         http_exchange_probe(upload->exchange);
 }
 
+static bool probe_empty(void *data)
+{
+    struct upload *upload = data;
+
+    if (upload->source.accept != NULL) {
+        upload->source.accept = NULL; /* the body must be asked for only once */
+        body_queue_pause_early(&upload->queue);
+        receive_body(upload);
+    }
+    return body_queue_is_empty_input(&upload->queue);
+}
+
 static void interrupt_source(void *data)
 {
     struct upload *upload = data;
@@ -449,6 +461,7 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
                                    .size_hint = has_length ? http->content_length : 0,
                                    .is_empty = has_length && http->content_length == 0,
                                    .probe_client = probe_client,
+                                   .probe_empty = probe_empty,
                                    .interrupt = interrupt_source,
                                    .done = finish_upload,
                                    .data = upload};

@@ -3,7 +3,6 @@
 #include "participant/ingest/admission.h"
 
 #include <stddef.h>
-#include <string.h>
 #include <sys/param.h>
 #include <utlist.h>
 
@@ -24,10 +23,6 @@ enum {
     CLIENT_PROBE_MS = 1000, /* to learn that a client has gone, also through a relay */
     PROBE_MS = 250,         /* between loads beyond the limit, while none waits long */
     OVERLOADED_MS = 5000,
-    /* The lowest rate and the longest pause of an upload that counts as receiving. */
-    RECEIVING_BYTES_PER_MS = 8,
-    RECEIVING_PAUSE_MS = 2000,
-    GROWING_MS_MAX = ADMISSION_QUEUE_MS_MAX / 5, /* so that queued loads outlast a reservation */
     /* In multiples of the target time. */
     AVERAGE_TARGETS = 2,
     COUNTED_TARGETS = 5 /* after which a load makes room, since it may run for hours */
@@ -51,42 +46,6 @@ static void set_counted(struct admission_class *class, struct admission_ticket *
     ticket->is_counted = counts;
 }
 
-static void set_active(struct admission *admission, struct admission_ticket *ticket, bool is_active,
-                       bool is_starting)
-{
-    struct admission_class *class = &admission->classes[class_of(ticket->size)];
-    unsigned *of_user = &class->active_loads[ticket->user % ADMISSION_USERS];
-
-    *of_user -= ticket->is_active;
-    admission->active -= ticket->is_active;
-    admission->starting_memory -= ticket->is_starting ? ticket->memory : 0;
-    ticket->is_active = is_active && ticket->memory > 0;
-    ticket->is_starting = is_active && is_starting;
-    *of_user += ticket->is_active;
-    admission->active += ticket->is_active;
-    admission->starting_memory += ticket->is_starting ? ticket->memory : 0;
-}
-
-/* An upload of unknown size may be a stream that sends little for hours. */
-static bool is_known_large(const struct admission_ticket *ticket)
-{
-    return ticket->is_large && ticket->size > 0;
-}
-
-static bool has_memory(const struct admission *admission, const struct admission_ticket *ticket)
-{
-    const struct admission_class *class = &admission->classes[class_of(ticket->size)];
-    const uint64_t available =
-        ticket->is_large ? admission->free_for_large : admission->free_memory;
-    const uint64_t growing =
-        is_known_large(ticket) ? admission->growing_memory[ticket->user % ADMISSION_USERS] : 0;
-
-    if (ticket->lacks_memory)
-        return false;
-    return ticket->memory == 0 || class->active_loads[ticket->user % ADMISSION_USERS] == 0 ||
-           admission->starting_memory + growing + ticket->memory <= available;
-}
-
 /* The limit is rounded to whole loads. Long ones finish too seldom to raise it, so they show room by
  * not waiting. */
 static bool has_room(const struct admission_class *class)
@@ -100,7 +59,7 @@ static bool has_room(const struct admission_class *class)
 
 bool admission_is_full(const struct admission *admission, const struct admission_ticket *ticket)
 {
-    return !has_room(&admission->classes[class_of(ticket->size)]) || !has_memory(admission, ticket);
+    return !has_room(&admission->classes[class_of(ticket->size)]) || ticket->lacks_memory;
 }
 
 void admission_enqueue(struct admission *admission, struct admission_ticket *ticket,
@@ -130,7 +89,6 @@ void admission_run(struct admission *admission, struct admission_ticket *ticket)
     ticket->state = TICKET_RUNNING;
     DL_APPEND(class->running, ticket);
     set_counted(class, ticket, true);
-    set_active(admission, ticket, true, true);
     class->user_bytes[ticket->user % ADMISSION_USERS] += (double)weight_of(ticket);
 }
 
@@ -152,8 +110,7 @@ bool admission_take_probe(const struct admission *admission, struct admission_ti
 
 /* Among the loads that have memory, the oldest or the newest of the user who has recently had the
  * least. NULL if there are none. */
-static struct admission_ticket *choose(const struct admission *admission,
-                                       const struct admission_class *class, uint64_t now_ms)
+static struct admission_ticket *choose(const struct admission_class *class, uint64_t now_ms)
 {
     struct admission_ticket *oldest = NULL, *newest = NULL;
     size_t best = 0;
@@ -161,7 +118,7 @@ static struct admission_ticket *choose(const struct admission *admission,
     for (struct admission_ticket *t = class->queued; t != NULL; t = t->next) {
         const size_t user = t->user % ADMISSION_USERS;
 
-        if (!has_memory(admission, t))
+        if (t->lacks_memory)
             continue;
         if (oldest == NULL || class->user_bytes[user] < class->user_bytes[best]) {
             oldest = t;
@@ -177,16 +134,14 @@ static struct admission_ticket *choose(const struct admission *admission,
     return age_ms < ADMISSION_TARGET_MS || is_starving ? oldest : newest;
 }
 
-struct admission_ticket *admission_next(struct admission *admission, uint64_t now_ms)
+struct admission_ticket *admission_next(const struct admission *admission, uint64_t now_ms)
 {
     for (unsigned i = 0; i < ADMISSION_CLASSES; i++) {
         const struct admission_class *class = &admission->classes[i];
-        struct admission_ticket *ticket = has_room(class) ? choose(admission, class, now_ms) : NULL;
+        struct admission_ticket *ticket = has_room(class) ? choose(class, now_ms) : NULL;
 
-        if (ticket != NULL) {
-            admission_run(admission, ticket);
+        if (ticket != NULL)
             return ticket;
-        }
     }
     return NULL;
 }
@@ -208,7 +163,6 @@ void admission_leave(struct admission *admission, struct admission_ticket *ticke
             class->client_timeout_ms =
                 MAX(class->client_timeout_ms, MIN(age_ms, ADMISSION_QUEUE_MS_MAX / 2));
         set_counted(class, ticket, false);
-        set_active(admission, ticket, false, false);
         DL_DELETE(class->running, ticket);
     }
     ticket->state = TICKET_OUTSIDE;
@@ -219,21 +173,8 @@ static uint64_t lateness_of(uint64_t tick_ms)
     return tick_ms - MIN(tick_ms, ADMISSION_TICK_MS);
 }
 
-/* Whether a large load's input keeps arriving, however often the load has to wait for it. Call once
- * per tick. */
-static bool update_receiving(struct admission_ticket *ticket, uint64_t tick_ms)
-{
-    const uint64_t bytes = ticket->progress - ticket->last_progress;
-    const uint64_t ms = ticket->receiving_ms + bytes / RECEIVING_BYTES_PER_MS;
-
-    ticket->receiving_ms = MIN(ms - MIN(ms, tick_ms), RECEIVING_PAUSE_MS);
-    ticket->last_progress = ticket->progress;
-    return is_known_large(ticket) && ticket->receiving_ms > 0 &&
-           ticket->activity != ADMISSION_FINISHING;
-}
-
 /* Returns the longest wait of a busy load. One that is alone waits for no other. */
-static uint64_t measure(struct admission *admission, struct admission_class *class,
+static uint64_t measure(const struct admission *admission, struct admission_class *class,
                         uint64_t tick_ms, uint64_t target_ms)
 {
     const uint64_t idle_ms = IDLE_MS + LAG_FACTOR * admission->lag_ms;
@@ -246,21 +187,11 @@ static uint64_t measure(struct admission *admission, struct admission_class *cla
             t->step_ms = 0;
         }
         t->run_ms += tick_ms;
-        const bool is_receiving = update_receiving(t, tick_ms);
-        const bool is_beginning = t->activity == ADMISSION_BEGINNING;
-        const bool is_idle = t->activity == ADMISSION_IDLE || is_beginning;
+        const bool is_idle = t->activity == ADMISSION_IDLE;
         const bool is_young = t->run_ms < COUNTED_TARGETS * target_ms;
 
         t->idle_ms = is_idle ? t->idle_ms + tick_ms : 0;
         set_counted(class, t, t->idle_ms <= idle_ms && is_young);
-        /* Loads that wait for the leader would all take their memory when it responds. An older
-         * load has taken its memory, which free_memory then reflects, but may still grow while
-         * it receives. */
-        const bool is_working = t->idle_ms <= idle_ms && t->activity != ADMISSION_FINISHING;
-        const bool is_active = is_working || (is_beginning && is_young);
-        set_active(admission, t, is_active || is_receiving, is_active && is_young);
-        if (is_receiving && !t->is_starting && t->run_ms < GROWING_MS_MAX)
-            admission->growing_memory[t->user % ADMISSION_USERS] += t->memory;
         /* What an idle load waits for may have arrived while the event loop had no CPU. */
         if (t->activity == ADMISSION_BUSY || (is_idle && t->is_counted)) {
             t->step_ms += t->activity == ADMISSION_BUSY ? tick_ms : lateness_of(tick_ms);
@@ -282,11 +213,6 @@ void admission_tick(struct admission *admission, uint64_t commit_ms, uint64_t no
         has_loads |= admission->classes[i].running != NULL;
     admission->lag_ms = (7 * admission->lag_ms + (has_loads ? lateness_of(tick_ms) : 0)) / 8;
     admission->ticked_ms = now_ms;
-    if (admission->has_memory_waiters)
-        admission->memory_wait_ms = MIN(admission->memory_wait_ms + tick_ms, 2 * OVERLOADED_MS);
-    else
-        admission->memory_wait_ms -= MIN(admission->memory_wait_ms, elapsed_ms);
-    memset(admission->growing_memory, 0, sizeof admission->growing_memory);
     for (unsigned i = 0; i < ADMISSION_CLASSES; i++) {
         struct admission_class *class = &admission->classes[i];
         const uint64_t commits = i == class_of(SMALL_BYTES) ? COMMITS_PER_SMALL : COMMITS_PER_LOAD;
@@ -316,7 +242,7 @@ void admission_tick(struct admission *admission, uint64_t commit_ms, uint64_t no
 
 bool admission_is_overloaded(const struct admission *admission, uint64_t now_ms)
 {
-    uint64_t waited_ms = admission->memory_wait_ms;
+    uint64_t waited_ms = 0;
 
     for (unsigned i = 0; i < ADMISSION_CLASSES; i++)
         waited_ms = MAX(waited_ms, admission->classes[i].queued_ms);

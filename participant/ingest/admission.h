@@ -12,15 +12,7 @@
  * So that none starves, a load goes first once it has waited longer than the clients that give
  * up.
  *
- * Loads are also queued while the free memory does not cover both them and those that have just
- * begun. Otherwise a burst would begin all at once, and fail halfway for lack of memory. Each user
- * may still run one load of each class, unless it lacks memory altogether, because long loads
- * might keep the rest for hours.
- *
- * The buffers of a slow upload grow as its rows arrive. If its size is known and large,
- * its memory stays reserved for a minute. That delays only the large loads of the same user, because a
- * client could otherwise reserve all memory by sending little. Such an upload is not idle for as long
- * as it receives, so loads for which too little memory is free wait for it as for a fast one. */
+ * A load also stays queued while its owner says that it lacks memory (load_admission.c). */
 #ifndef TG_PARTICIPANT_INGEST_ADMISSION_H
 #define TG_PARTICIPANT_INGEST_ADMISSION_H
 
@@ -37,36 +29,29 @@ enum {
 };
 
 enum admission_activity {
-    ADMISSION_IDLE,      /* waits for its input */
-    ADMISSION_BEGINNING, /* waits for the leader */
-    ADMISSION_BUSY,      /* needs CPU or a quorum of stores */
-    ADMISSION_FINISHING  /* waits only for replicas beyond the quorum, or for its commit */
+    ADMISSION_IDLE,     /* waits for its input or for the leader */
+    ADMISSION_BUSY,     /* needs CPU or a quorum of stores */
+    ADMISSION_FINISHING /* waits only for replicas beyond the quorum, or for its commit */
 };
 
 /* One load. Its owner zeroes it, sets the first group of fields, and updates the second group
  * before each tick. */
 struct admission_ticket {
     void *data;
-    uint64_t user;   /* from fair_share_user() */
-    uint64_t size;   /* input bytes, or 0 if unknown */
-    uint64_t memory; /* bytes that it is expected to need, or 0 if they are guaranteed */
-    bool is_large;   /* it cannot use the memory that is kept for small requests */
+    uint64_t user; /* from fair_share_user() */
+    uint64_t size; /* input bytes, or 0 if unknown */
 
     enum admission_activity activity;
     uint64_t progress; /* bytes read and written */
-    bool lacks_memory; /* its user has too little left even to start it */
+    bool lacks_memory; /* its minimum of memory is not available */
 
     enum { TICKET_OUTSIDE, TICKET_QUEUED, TICKET_RUNNING } state; /* may be read */
     /* Private. */
     bool is_counted;     /* in running_bytes */
-    bool is_active;      /* in active_loads */
-    bool is_starting;    /* in starting_memory */
     uint64_t arrived_ms; /* 0 unless it was queued */
     uint64_t probed_age_ms;
     uint64_t run_ms, idle_ms;
     uint64_t step_ms, step_start; /* time spent busy since `progress` was step_start */
-    uint64_t last_progress;       /* at the previous tick */
-    uint64_t receiving_ms;        /* how much longer it counts as receiving without new bytes */
     struct admission_ticket *prev, *next;
 };
 
@@ -74,12 +59,11 @@ struct admission_class {
     struct admission_ticket *queued, *running; /* oldest first */
     bool is_limited;
     uint64_t running_bytes;
-    double finished_bytes;                  /* per target time; a moving average */
-    double user_bytes[ADMISSION_USERS];     /* recently admitted */
-    unsigned active_loads[ADMISSION_USERS]; /* that need memory and are not idle */
-    uint64_t peak_ms;                       /* the longest wait under this limit */
-    uint64_t calm_ms;                       /* time during which no load has waited long */
-    uint64_t queued_ms;         /* time during which loads were queued under this limit */
+    double finished_bytes;              /* per target time; a moving average */
+    double user_bytes[ADMISSION_USERS]; /* recently admitted */
+    uint64_t peak_ms;                   /* the longest wait under this limit */
+    uint64_t calm_ms;                   /* time during which no load has waited long */
+    uint64_t queued_ms;                 /* time during which loads were queued under this limit */
     uint64_t client_timeout_ms; /* the highest age at which a client gave up a running load */
 };
 
@@ -87,16 +71,8 @@ struct admission_class {
 struct admission {
     struct admission_class classes[ADMISSION_CLASSES];
     uint64_t ticked_ms;
-    uint64_t lag_ms;          /* how late ticks are, for lack of CPU; a moving average */
-    unsigned queued;          /* loads; may be read */
-    unsigned active;          /* the sum of active_loads; may be read */
-    uint64_t free_memory;     /* bytes that loads could still allocate; set before each tick */
-    uint64_t free_for_large;  /* bytes that large loads could allocate; set before each tick */
-    bool has_memory_waiters;  /* running loads wait to borrow memory; set before each tick */
-    uint64_t memory_wait_ms;  /* how long running loads have recently waited to borrow */
-    uint64_t starting_memory; /* bytes that the loads which have just begun may need */
-    /* Bytes reserved for slow uploads, as of the last tick. */
-    uint64_t growing_memory[ADMISSION_USERS];
+    uint64_t lag_ms; /* how late ticks are, for lack of CPU; a moving average */
+    unsigned queued; /* loads; may be read */
 };
 
 /* Whether a new load has to be queued. */
@@ -105,9 +81,9 @@ void admission_enqueue(struct admission *admission, struct admission_ticket *tic
                        uint64_t now_ms);
 /* Counts a new or queued load as running, even if that exceeds the limit of its class. */
 void admission_run(struct admission *admission, struct admission_ticket *ticket);
-/* Marks as running a queued load that the limits allow, and returns it, or NULL. After
- * admission_leave and admission_tick, call it until it returns NULL. */
-struct admission_ticket *admission_next(struct admission *admission, uint64_t now_ms);
+/* Returns a queued load that the limits allow, or NULL. The caller either runs it or sets its
+ * lacks_memory. After admission_leave and admission_tick, call it until it returns NULL. */
+struct admission_ticket *admission_next(const struct admission *admission, uint64_t now_ms);
 
 /* Whether to check now that a queued load still has a client, because the load is about to go
  * first. */
@@ -121,7 +97,7 @@ void admission_leave(struct admission *admission, struct admission_ticket *ticke
  * store needs for a commit of hardly any data. */
 void admission_tick(struct admission *admission, uint64_t commit_ms, uint64_t now_ms);
 
-/* Whether loads have had to queue or wait for memory for several seconds, and still do. */
+/* Whether loads have had to queue for several seconds, and still do. */
 bool admission_is_overloaded(const struct admission *admission, uint64_t now_ms);
 
 #endif

@@ -279,6 +279,11 @@ int chunk_parser_open(const struct chunk_parser_options *options, struct chunk_p
     return open_lane(p, &p->current);
 }
 
+bool chunk_parser_is_parallel(const struct chunk_parser *parser)
+{
+    return parser != NULL && parser->lane_count > 1;
+}
+
 void chunk_parser_shrink(struct chunk_parser *parser)
 {
     for (struct lane *lane; (lane = parser->idle) != NULL; close_lane(parser, lane))

@@ -606,6 +606,7 @@ static void end_writing(struct load *load, int err)
         start_abort(load);
         return;
     }
+    load_admission_release_memory(load);
     load->written_ms = now_ms(load);
     load->pipeline.deadline_ms = load->state_deadline_ms; /* no longer that of a lease */
     load->result.txn = load->pipeline.plan.txn;

@@ -6,7 +6,7 @@
  *   [QUEUED] -> BEGINNING -> [[VALIDATING] -> PREFETCHING -> [WRITING_ON_LOOP]] -> [WRITING]
  *            -> SEALING -> REPORTING -> [PUBLISHING] -> DONE
  *
- * A load is QUEUED while the node is overloaded (admission.h). It has no transaction yet.
+ * A load is QUEUED while the node is overloaded or lacks memory for it. It has no transaction yet.
  *
  * BEGINNING, WRITING, SEALING and REPORTING can fail, which leads through ABORTING to DONE. WRITING
  * pauses for EXTENDING when a row needs a partition that the plan does not list. A load that is
@@ -195,6 +195,9 @@ struct load_request {
     /* Set for uploads; called on the loop while the load is queued. Should lead to load_cancel() if
      * the client has gone. */
     void (*probe_client)(void *data);
+    /* Optional; called on the loop while an upload of unknown length is queued for memory. Asks for the
+     * first bytes of the input, and returns whether the input has ended without any. */
+    bool (*probe_empty)(void *data);
     /* Optional; called on any thread. Must make source->read fail instead of block. */
     void (*interrupt)(void *data);
     /* Optional, both or neither; called on the worker. store_rejected is called after the input

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Applies loads_max, admission.h and the leader's back-pressure to loads. */
+/* Applies loads_max, admission.h and the leader's back-pressure to loads, and charges each load the
+ * minimum of memory with which it can finish. A load that cannot get its minimum stays queued.
+ * load_body.c has the rules for memory beyond the minimum. */
 #include "participant/ingest/load_admission.h"
 
 #include <string.h>
@@ -12,13 +14,11 @@
 
 enum {
     QUEUED_MS_UNREFUSED = 50 * 1000, /* the longest delay of a load that must not be refused */
-    GUARANTEED_INPUT_BYTES = LOAD_MEMORY_GUARANTEED / 8,
-    /* Estimates. A larger load works in pieces while memory is short. */
-    COMPRESSION_RATIO = 8,
-    MEMORY_PER_INPUT_BYTE = 4,
-    LARGE_LOAD_MEMORY = 16 * 1024 * 1024,
-    PARQUET_LOAD_MEMORY = LARGE_LOAD_MEMORY + CONVERTER_MEMORY_MIN,
-    FIRST_BUFFERS_BYTES = 4 * 1024 * 1024 /* for an upload of unknown length, even if it is empty */
+    /* The minimum of a short input, whose buffers are no larger than the input needs. */
+    MEMORY_BASE_BYTES = 512 * 1024,
+    MEMORY_PER_INPUT_BYTE = 16,
+    FEW_ROWS_BYTES = 16 * 1024, /* an input of this size gets its minimum even beyond the limits */
+    SPARE_SIXTEENTHS = 2        /* of each budget, which loads with the full minimum leave free */
 };
 
 /* A copy is maintenance, which has its own limits.
@@ -82,60 +82,83 @@ static bool may_wait(struct load *load, uint64_t ms)
     return age_ms + ms < MIN(limit_ms, request->options->timeout_ms / 2);
 }
 
-static uint64_t expected_memory(const struct load_request *request)
+/* The bytes that the load will parse, or UINT64_MAX if that is unknown. */
+static uint64_t text_bytes(const struct load_request *request)
 {
-    const bool is_compressed = request->options->compression != LOAD_PLAIN;
-    const uint64_t input =
-        MIN(request->size_hint, LARGE_LOAD_MEMORY) * (is_compressed ? COMPRESSION_RATIO : 1);
+    const bool is_known = request->size_hint > 0 && request->options->compression == LOAD_PLAIN &&
+                          !request->options->is_parquet;
+
+    return request->is_empty ? 0 : is_known ? request->size_hint : UINT64_MAX;
+}
+
+static size_t minimum_memory(const struct load *load)
+{
+    const struct load_request *request = &load->request;
+    const struct memory_budget *memory = load->pipeline.context->memory;
+    const size_t text = MIN(text_bytes(request), LOAD_MEMORY_MIN);
+    size_t bytes = MIN(MEMORY_BASE_BYTES + MEMORY_PER_INPUT_BYTE * text, LOAD_MEMORY_MIN);
 
     if (request->options->is_parquet && !request->is_empty)
-        return PARQUET_LOAD_MEMORY;
-    if (request->is_empty || request->system || (input > 0 && input <= GUARANTEED_INPUT_BYTES))
-        return 0;
-    return input == 0 ? LARGE_LOAD_MEMORY : MIN(MEMORY_PER_INPUT_BYTE * input, LARGE_LOAD_MEMORY);
+        bytes += CONVERTER_MEMORY_MIN;
+    /* A load that can never fit must begin and fail, instead of staying queued. */
+    return memory != NULL ? MIN(bytes, memory->limit / 4 * 3) : bytes;
+}
+
+/* The other loads are charged as they allocate, and are granted their minimum in any case. */
+static bool must_reserve(const struct load *load)
+{
+    return needs_admission(&load->request) && text_bytes(&load->request) > FEW_ROWS_BYTES;
+}
+
+static unsigned spare_sixteenths(const struct load *load)
+{
+    return load->pipeline.minimum_bytes >= LOAD_MEMORY_MIN ? SPARE_SIXTEENTHS : 0;
 }
 
 static bool lacks_memory(const struct load *load)
 {
     struct memory_budget *memory = load->pipeline.context->memory;
-    const uint64_t needed =
-        may_be_empty(&load->request) ? (uint64_t)FIRST_BUFFERS_BYTES : LOAD_MEMORY_GUARANTEED;
-    const uint64_t converter_bytes = load->request.options->is_parquet ? CONVERTER_MEMORY_MIN : 0;
 
-    /* A load of unknown length, or with a lower estimate, may still fit in a small account.
-     * A load that is never queued would be refused here, so it needs only its guaranteed memory. */
-    if (load->ticket.memory >= LARGE_LOAD_MEMORY && load->request.size_hint > 0 &&
-        needs_admission(&load->request))
-        return memory_available_for_large(memory, load->ticket.user) <=
-               LOAD_SMALL_ACCOUNT_BYTES + converter_bytes;
-    return load->ticket.memory > 0 && memory_budget_available(memory) <= needed &&
-           memory_budget_share(memory, memory_budget_user(memory, load->ticket.user), 0) <= needed;
+    return must_reserve(load) &&
+           memory_budget_share(memory, memory_budget_user(memory, load->ticket.user),
+                               spare_sixteenths(load)) < load->pipeline.minimum_bytes;
 }
 
-/* Refusing a write of an SQL transaction would lose the transaction's other writes. */
-static bool is_of_sql_transaction(const struct load_request *request)
+static bool set_reserved(struct load *load, size_t bytes)
 {
-    return request->options->join != 0 && request->probe_client == NULL;
+    return memory_budget_resize_leaving(load->pipeline.context->memory, load->ticket.user,
+                                        &load->pipeline.reserved_bytes, bytes,
+                                        spare_sixteenths(load));
 }
 
-/* A load that lacks memory stays queued while active loads will free some, and then for as long as
- * a running load would wait. */
-static int check_memory(struct load *load)
+/* Charges the load's minimum and counts the load as running. Returns false if it lacks memory. */
+static bool try_run(struct load *load)
 {
-    struct load_context *context = load->pipeline.context;
-    const struct load_request *request = &load->request;
-    const uint64_t now_ms = clock_monotonic_ms(context->clock);
+    load->ticket.lacks_memory =
+        must_reserve(load) && !set_reserved(load, load->pipeline.minimum_bytes);
+    if (!load->ticket.lacks_memory)
+        admission_run(&load->pipeline.context->admission, &load->ticket);
+    return !load->ticket.lacks_memory;
+}
 
-    if (load->memory_deadline_ms == 0 || !load->ticket.lacks_memory ||
-        context->admission.active > 0)
-        load->memory_deadline_ms = now_ms + LOAD_MEMORY_WAIT_MS;
-    if (!load->ticket.lacks_memory || may_be_empty(request))
-        return 0;
-    if (needs_admission(request) &&
-        (now_ms < load->memory_deadline_ms || is_of_sql_transaction(request)))
-        return 0;
-    memory_budget_fail(context->memory, load->ticket.memory, &load->pipeline.msg);
-    return load_pipeline_no_memory(&load->pipeline);
+static int fail_for_memory(struct load *load)
+{
+    struct load_pipeline *pipeline = &load->pipeline;
+
+    memory_budget_fail(pipeline->context->memory, pipeline->minimum_bytes, &pipeline->msg);
+    return load_pipeline_no_memory(pipeline);
+}
+
+/* Lets a queued upload begin without memory if it turns out to be empty. */
+static void probe_empty(struct load *load)
+{
+    struct load_request *request = &load->request;
+
+    if (!may_be_empty(request) || request->probe_empty == NULL ||
+        !request->probe_empty(request->data))
+        return;
+    request->is_empty = true;
+    (void)try_run(load);
 }
 
 int load_admission_poll(struct load *load)
@@ -148,18 +171,19 @@ int load_admission_poll(struct load *load)
     if (load->kill_reason[0] != 0)
         return tg_fail(&pipeline->msg, TG_CANCELED, DORIS_CANCELLED "%s", load->kill_reason);
     if (err != 0)
-        return err;
+        return err == TG_TIMEOUT && load->ticket.lacks_memory ? fail_for_memory(load) : err;
     if (atomic_load(&pipeline->canceled))
         return fail_overloaded(load, "was queued until its client gave up");
+    if (load->ticket.lacks_memory)
+        probe_empty(load);
     if (load->ticket.state == TICKET_QUEUED) {
-        load->ticket.lacks_memory = lacks_memory(load);
-        if (check_memory(load) != 0)
-            return TG_NOMEM;
         if (may_wait(load, 0))
             return 0;
         if (may_refuse(load))
-            return fail_overloaded(load, "was queued for too long");
-        admission_run(&context->admission, &load->ticket);
+            return load->ticket.lacks_memory ? fail_for_memory(load)
+                                             : fail_overloaded(load, "was queued for too long");
+        if (!try_run(load))
+            return 0;
     }
     /* The other half of the reserve is for new loads of other users. */
     return context->begun < context->loads_max + fair_share_reserve(context->loads_max) / 2;
@@ -179,12 +203,42 @@ enum backlog_action load_admission_on_backlog(struct load *load)
     return may_refuse(load) ? BACKLOG_REFUSE : BACKLOG_ADMIT;
 }
 
+static void update_lacks_memory(struct load_context *context)
+{
+    for (struct load *load = context->admitted; load != NULL; load = load->next)
+        if (load->ticket.state == TICKET_QUEUED)
+            load->ticket.lacks_memory = lacks_memory(load);
+}
+
 static void wake_admitted(struct load_context *context)
 {
     const uint64_t now = clock_monotonic_ms(context->clock);
 
-    for (struct admission_ticket *t; (t = admission_next(&context->admission, now)) != NULL;)
-        loop_timer_start(((struct load *)t->data)->timer, 0, 0);
+    for (struct admission_ticket *t; (t = admission_next(&context->admission, now)) != NULL;) {
+        struct load *load = t->data;
+
+        if (try_run(load)) {
+            loop_timer_start(load->timer, 0, 0);
+            continue;
+        }
+        /* One pass marks all loads that no longer fit. It clears no mark, so the loop ends. */
+        for (load = context->admitted; load != NULL; load = load->next)
+            if (load->ticket.state == TICKET_QUEUED && !load->ticket.lacks_memory)
+                load->ticket.lacks_memory = lacks_memory(load);
+    }
+}
+
+void load_admission_release_memory(struct load *load)
+{
+    struct load_context *context = load->pipeline.context;
+
+    if (load->pipeline.reserved_bytes == 0)
+        return;
+    (void)set_reserved(load, 0);
+    if (context->admission.queued > 0) { /* they go before loads that arrive later */
+        update_lacks_memory(context);
+        wake_admitted(context);
+    }
 }
 
 static enum admission_activity activity_of(const struct load *load)
@@ -196,8 +250,6 @@ static enum admission_activity activity_of(const struct load *load)
         return atomic_load(&load->pipeline.is_reading) ? ADMISSION_IDLE : ADMISSION_BUSY;
     if (load->state == REPORTING)
         return ADMISSION_FINISHING;
-    if (load->state == BEGINNING)
-        return ADMISSION_BEGINNING;
     /* The intent log can seal faster than the stores publish. */
     return load->turn.waiting || load->state == PUBLISHING ? ADMISSION_BUSY : ADMISSION_IDLE;
 }
@@ -210,13 +262,8 @@ static void tick_admission(void *data)
     for (struct load *load = context->admitted; load != NULL; load = load->next) {
         load->ticket.activity = activity_of(load);
         load->ticket.progress = atomic_load(&load->pipeline.progress);
-        if (load->ticket.state == TICKET_QUEUED)
-            load->ticket.lacks_memory = lacks_memory(load);
     }
-    context->admission.free_memory = memory_budget_available(context->memory);
-    context->admission.free_for_large = memory_available_for_large(context->memory, 0);
-    context->admission.has_memory_waiters =
-        context->memory != NULL && atomic_load(&context->memory->borrow_waiters) > 0;
+    update_lacks_memory(context);
     admission_tick(&context->admission, calls->pace != NULL ? calls->pace(calls->ctx).commit_ms : 0,
                    clock_monotonic_ms(context->clock));
     wake_admitted(context);
@@ -232,13 +279,11 @@ bool load_admission_enter(struct load *load)
         loop_timer_start(context->ticker, ADMISSION_TICK_MS, ADMISSION_TICK_MS);
         tick_admission(context);
     }
-    if (must_queue(load)) {
+    if (must_queue(load) || (needs_admission(&load->request) && !try_run(load))) {
         admission_enqueue(&context->admission, &load->ticket, load->started_ms);
         context->queued_total++;
         return false;
     }
-    if (needs_admission(&load->request))
-        admission_run(&context->admission, &load->ticket);
     return context->begun < context->loads_max || !waits_for_slot(load);
 }
 
@@ -253,6 +298,7 @@ void load_admission_leave(struct load *load)
     context->begun -= load->has_begun;
     admission_leave(&context->admission, &load->ticket, load->written_ms != 0,
                     atomic_load(&load->pipeline.canceled), clock_monotonic_ms(context->clock));
+    load_admission_release_memory(load);
     wake_admitted(context);
     if (context->admitted == NULL) {
         loop_timer_close(context->ticker);
@@ -288,12 +334,9 @@ int load_admission_check(struct load *load)
     struct load_pipeline *pipeline = &load->pipeline;
     struct load_context *context = pipeline->context;
 
-    load->ticket = (struct admission_ticket){.data = load,
-                                             .user = fair_share_user(load->request.user),
-                                             .size = load->request.size_hint,
-                                             .memory = expected_memory(&load->request)};
-    pipeline->is_memory_exempt = load->ticket.memory == 0;
-    load->ticket.is_large = load->ticket.memory > LOAD_SMALL_ACCOUNT_BYTES;
+    load->ticket = (struct admission_ticket){
+        .data = load, .user = fair_share_user(load->request.user), .size = load->request.size_hint};
+    pipeline->minimum_bytes = minimum_memory(load);
     load->ticket.lacks_memory = lacks_memory(load);
     if (pipeline->node == 0)
         return tg_fail(&pipeline->msg, TG_BUSY,
@@ -307,5 +350,5 @@ int load_admission_check(struct load *load)
         return tg_fail(&pipeline->msg, err,
                        DORIS_INTERNAL "too many loads are running on this node; retry later or "
                                       "raise loads_max");
-    return check_memory(load);
+    return 0;
 }

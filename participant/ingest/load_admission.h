@@ -29,11 +29,10 @@ struct load {
     struct load_result result;
     uint64_t started_ms;
     struct admission_ticket ticket;
-    uint64_t memory_deadline_ms; /* when a queued load is refused for lack of memory */
-    uint64_t writing_ms;         /* when the row pipeline began */
-    uint64_t written_ms;         /* 0 until the rowsets are sealed */
-    uint64_t state_deadline_ms;  /* when to stop retrying the current request */
-    bool has_begun;              /* counted in context->begun */
+    uint64_t writing_ms;        /* when the row pipeline began */
+    uint64_t written_ms;        /* 0 until the rowsets are sealed */
+    uint64_t state_deadline_ms; /* when to stop retrying the current request */
+    bool has_begun;             /* counted in context->begun */
     bool report_may_have_applied;
     bool needs_repair;
     bool is_small; /* it may be written on the loop */
@@ -61,6 +60,8 @@ bool load_admission_enter(struct load *load);
 int load_admission_poll(struct load *load);
 /* What the load's next begin asks of the leader. May probe the client. */
 enum backlog_action load_admission_on_backlog(struct load *load);
+/* Releases the load's minimum of memory, if it has one. Call after load_body_close(). */
+void load_admission_release_memory(struct load *load);
 /* Removes the load from admission control. Safe even without load_admission_enter. */
 void load_admission_leave(struct load *load);
 

@@ -3,7 +3,11 @@
  *
  * It runs on a worker, or as an attempt on the loop. An attempt fails wherever a worker would block, and
  * nothing leaves it before its last step, the seal, which cannot fail. A worker can therefore repeat a
- * failed attempt, and only workers report errors and write error logs. */
+ * failed attempt, and only workers report errors and write error logs.
+ *
+ * A load has a minimum of memory (load_admission.c), in which it can work on ordinary rows in small pieces.
+ * Anything more is optional: while memory is short, the load gives it back after each batch, and while it
+ * waits for its client. Only a need that cannot be divided, such as a long row, waits for memory and fails. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,8 +28,8 @@
 
 enum {
     LOAD_SHARE_MIN = 4 * 1024 * 1024, /* memtable bytes, however many loads are active */
-    BORROW_BYTES_MIN = 16 * 1024 * 1024,
-    BORROW_IDLE_MS = 30 * 1000
+    MEMTABLE_BYTES_MIN = 768 * 1024,  /* the part of LOAD_MEMORY_MIN that is for memtables */
+    CLIENT_WAIT_MS = 500 /* after which a load that waits for input gives back memory */
 };
 
 int load_pipeline_check(struct load_pipeline *pipeline, struct tg_errmsg *msg)
@@ -81,55 +85,145 @@ static int internal_error(struct load_pipeline *pipeline, int err)
 static size_t limit_source_buffers(struct load_source *source, bool is_short)
 {
     const size_t bytes = source->limit_buffers != NULL ? source->limit_buffers(source, is_short)
-                                                       : (size_t)BODY_CHUNKS_MAX * BODY_CHUNK_BYTES;
+                                                       : (size_t)BODY_CHUNKS_MIN * BODY_CHUNK_BYTES;
 
     return MIN(bytes, source->received);
 }
 
-/* Returns this load's share of the memtable budget, in bytes. */
-static size_t memory_share(struct load_pipeline *pipeline)
-{
-    unsigned active = atomic_load(&pipeline->context->active);
-    uint64_t share = pipeline->context->memory_total_bytes / (active > 0 ? active : 1);
-
-    if (share > pipeline->context->memory_bytes)
-        share = pipeline->context->memory_bytes;
-    return share < LOAD_SHARE_MIN ? LOAD_SHARE_MIN : (size_t)share;
-}
-
-/* Whether less than this many quarters of the loads' budget are free. */
-static bool is_short_of_memory(const struct load_pipeline *pipeline, unsigned quarters)
+/* Whether less than half of the loads' budget is free. */
+static bool is_short_of_memory(const struct load_pipeline *pipeline)
 {
     const struct memory_budget *memory = pipeline->context->memory;
 
-    return memory != NULL && memory_budget_available(memory) < memory->limit / 4 * quarters;
+    return memory != NULL && memory_budget_available(memory) < memory->limit / 2;
+}
+
+/* Returns the bytes that this load's memtables may hold. While memory is short, all loads together
+ * get a quarter of what is free, beyond their minimum. */
+static size_t memory_share(struct load_pipeline *pipeline)
+{
+    const struct load_context *context = pipeline->context;
+    const unsigned active = MAX(atomic_load(&context->active), 1);
+    const size_t share =
+        MAX(MIN(context->memory_total_bytes / active, context->memory_bytes), LOAD_SHARE_MIN);
+
+    if (!is_short_of_memory(pipeline))
+        return share;
+    return MIN(share, MEMTABLE_BYTES_MIN + memory_budget_available(context->memory) / 4 / active);
 }
 
 /* Helpers cost memory, so they are used only while the node has plenty. */
 static struct thread_pool *available_helpers(const struct load_pipeline *pipeline)
 {
-    return pipeline->on_loop || is_short_of_memory(pipeline, 2) ? NULL : pipeline->context->helpers;
+    return pipeline->on_loop || is_short_of_memory(pipeline) ? NULL : pipeline->context->helpers;
 }
 
-/* Works in smaller pieces while memory is short, before an allocation has to be refused. */
-static int adapt_to_memory(struct load_pipeline *pipeline)
+/* Optional memory must not fail the load. New loads can take all free memory at any time, so a load
+ * that holds some is guaranteed what it needs to process one more chunk and to write out its rows. */
+static void guarantee_headroom(struct load_pipeline *pipeline, bool is_short)
+{
+    const bool holds_optional = !is_short ||
+                                tablet_router_memory(&pipeline->router) > MEMTABLE_BYTES_MIN ||
+                                chunk_parser_is_parallel(pipeline->parser);
+
+    memory_account_set_headroom(
+        pipeline->account,
+        holds_optional ? LOAD_MEMORY_MIN + tablet_router_headroom(&pipeline->router) : 0);
+}
+
+/* Gives back optional memory if memory is short. The memtables then keep at most memtable_bytes. */
+static int adapt_to_memory(struct load_pipeline *pipeline, size_t memtable_bytes)
 {
     struct tablet_router *router = &pipeline->router;
-    const bool is_short = is_short_of_memory(pipeline, 2);
+    const bool is_short = is_short_of_memory(pipeline);
     const size_t buffered = limit_source_buffers(pipeline->source, is_short);
 
     pipeline->msg.text[0] = 0;
+    replicator_limit_messages(pipeline->replicator, is_short ? memtable_bytes / 4 : SIZE_MAX);
     int err = tablet_router_set_helpers(router, available_helpers(pipeline));
     if (err == 0 && is_short)
-        err = tablet_router_release(
-            router,
-            is_short_of_memory(pipeline, 1)
-                ? MIN(memory_budget_available(pipeline->context->memory) / 256, LOAD_SHARE_MIN)
-                : memory_share(pipeline));
+        err = tablet_router_release(router, memtable_bytes);
     if (err == 0 && !memory_charge_set(&pipeline->queue_memory, buffered))
         err = TG_NOMEM;
+    guarantee_headroom(pipeline, is_short);
     return err == 0 || pipeline->msg.text[0] != 0 ? err : internal_error(pipeline, err);
 }
+
+/* ---- Waiting for the client ---- */
+
+/* Reads a body, and gives back the load's optional memory while the body is slow to arrive. It is
+ * below the decompressor, whose reads cannot be interrupted. */
+struct client_reader {
+    struct load_source source;
+    struct load_source *body;
+    struct load_pipeline *pipeline;
+    uint64_t check_ms; /* when to look at the memory next */
+    int err;           /* from giving back memory, which the decompressor may report as another */
+    struct tg_errmsg msg;
+};
+
+/* Writes out the rows that the load holds beyond its minimum. Leaves the buffer that is being filled. */
+static int shrink_to_minimum(struct load_pipeline *pipeline)
+{
+    pipeline->msg.text[0] = 0;
+    atomic_store(&pipeline->is_reading, false);
+    int err = chunk_parser_drain(pipeline->parser);
+    if (err == 0) {
+        chunk_parser_shrink(pipeline->parser);
+        err = adapt_to_memory(pipeline, MEMTABLE_BYTES_MIN);
+    }
+    atomic_store(&pipeline->is_reading, true);
+    return err;
+}
+
+static int read_client(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
+                       size_t *n, struct tg_errmsg *msg)
+{
+    struct client_reader *reader = source->ctx;
+    struct load_pipeline *pipeline = reader->pipeline;
+
+    for (;;) {
+        const uint64_t now_ms = clock_monotonic_ms(pipeline->context->clock);
+
+        if (now_ms >= reader->check_ms) {
+            reader->check_ms = now_ms + CLIENT_WAIT_MS;
+            if (is_short_of_memory(pipeline) && (reader->err = shrink_to_minimum(pipeline)) != 0) {
+                reader->msg = pipeline->msg;
+                return reader->err;
+            }
+        }
+        const uint64_t until_ms = MIN(deadline_ms, reader->check_ms);
+        const int err = reader->body->read(reader->body, out, cap, until_ms, n, msg);
+
+        source->received = reader->body->received;
+        const bool is_pause = err == TG_TIMEOUT && until_ms < deadline_ms &&
+                              clock_monotonic_ms(pipeline->context->clock) >= until_ms;
+        if (!is_pause)
+            return err;
+    }
+}
+
+static void accept_client(struct load_source *source)
+{
+    struct load_source *body = ((struct client_reader *)source->ctx)->body;
+
+    if (body->accept != NULL)
+        body->accept(body);
+}
+
+/* Returns the source from which to read the body. Only some bodies can be read with pauses. */
+static struct load_source *open_client_reader(struct client_reader *reader,
+                                              struct load_pipeline *pipeline,
+                                              struct load_source *body)
+{
+    *reader = (struct client_reader){
+        .source = {.read = read_client, .accept = accept_client, .ctx = reader},
+        .body = body,
+        .pipeline = pipeline};
+    return body->limit_buffers != NULL ? &reader->source : body;
+}
+
+/* ---- The stages ---- */
 
 int load_check_size(const struct load_context *context, const struct load_options *options,
                     uint64_t bytes, struct tg_errmsg *msg)
@@ -246,7 +340,7 @@ static int consume(void *ctx, const struct field_rows *rows, struct row_batch *b
         return tg_fail(&pipeline->msg, TG_DATA_QUALITY, DORIS_DATA_QUALITY "%.400s",
                        rows->bad_count > 0 ? rows->bad[rows->bad_count - 1].reason : "");
     if (err == 0)
-        err = adapt_to_memory(pipeline);
+        err = adapt_to_memory(pipeline, memory_share(pipeline));
     if (err == 0)
         err = check_quality(pipeline, false);
     return err != 0 ? err : check_worker(pipeline, &pipeline->msg);
@@ -265,9 +359,10 @@ static int fail_read(struct load_pipeline *pipeline, int read_err)
     return read_err;
 }
 
-static int read_chunks(struct load_pipeline *pipeline, struct load_source *body,
+static int read_chunks(struct load_pipeline *pipeline, struct client_reader *reader,
                        struct load_source *text)
 {
+    struct load_source *body = reader->body;
     uint64_t bytes = 0;
     bool final = false;
     int err = 0;
@@ -278,11 +373,16 @@ static int read_chunks(struct load_pipeline *pipeline, struct load_source *body,
 
         err = chunk_parser_buffer(pipeline->parser, &at, &space);
         if (err == 0)
-            err = adapt_to_memory(pipeline);
+            err = adapt_to_memory(pipeline, memory_share(pipeline));
         if (err != 0)
             return err;
         FAILPOINT("recv.buffer_charged");
+        reader->check_ms = clock_monotonic_ms(pipeline->context->clock) + CLIENT_WAIT_MS;
         err = fill(pipeline, text, at, space, &bytes, &final);
+        if (reader->err != 0) {
+            pipeline->msg = reader->msg;
+            return reader->err;
+        }
         if (err != 0)
             return fail_read(pipeline, err);
         pipeline->msg.text[0] = 0;
@@ -313,14 +413,15 @@ static int read_file(struct load_pipeline *pipeline, const struct load_file *fil
         .msg = &pipeline->msg};
     struct decompressor *decompressor = NULL;
     struct parquet_source *parquet = NULL;
+    struct client_reader reader;
+    struct load_source *body = open_client_reader(&reader, pipeline, file->body);
 
     pipeline->msg.text[0] = 0; /* to detect whether a callee set a message */
     int err = chunk_parser_open(&options, &pipeline->parser);
     if (err == 0 && file->compression != LOAD_PLAIN)
-        err = decompressor_open(file->compression, file->body, pipeline->context->body_bytes_max,
+        err = decompressor_open(file->compression, body, pipeline->context->body_bytes_max,
                                 &decompressor);
-    struct load_source *text =
-        decompressor != NULL ? decompressor_source(decompressor) : file->body;
+    struct load_source *text = decompressor != NULL ? decompressor_source(decompressor) : body;
     if (err == 0 && pipeline->options->is_parquet)
         err = parquet_source_open(text, &pipeline->context->spools, &pipeline->canceled,
                                   &pipeline->live.stopped, &parquet, &pipeline->msg);
@@ -329,7 +430,7 @@ static int read_file(struct load_pipeline *pipeline, const struct load_file *fil
     if (err == 0 && text->accept != NULL)
         text->accept(text);
     if (err == 0)
-        err = read_chunks(pipeline, file->body, text);
+        err = read_chunks(pipeline, &reader, text);
     chunk_parser_close(pipeline->parser);
     pipeline->parser = NULL;
     parquet_source_close(parquet);
@@ -357,7 +458,7 @@ static int emit(void *ctx, uint32_t bucket, uint64_t offset, struct slice conten
 {
     struct load_pipeline *pipeline = ctx;
     const struct load_calls *calls = pipeline->context->calls;
-    size_t backlog = is_short_of_memory(pipeline, 2) ? 0 : memory_share(pipeline) / 8;
+    size_t backlog = is_short_of_memory(pipeline) ? 0 : memory_share(pipeline) / 8;
 
     /* What is in flight ends up in the stores' queues, ahead of other loads. */
     if (calls->pace != NULL && !pipeline->on_loop) {
@@ -589,7 +690,7 @@ static int add_copied(void *data, partition_id id, const struct vector *columns,
     int err = tablet_router_add(&pipeline->router, &batch, indexes, memory_share(pipeline));
     memory_free(indexes);
     if (err == 0)
-        err = adapt_to_memory(pipeline);
+        err = adapt_to_memory(pipeline, memory_share(pipeline));
     return err != 0 ? err : check_worker(pipeline, &pipeline->msg);
 }
 
@@ -639,21 +740,19 @@ static void make_report(struct load_pipeline *pipeline, struct msg_load_done *me
     }
 }
 
-/* The loop cannot wait for memory. It runs one attempt at a time, and only while there is plenty. */
 static struct memory_account *open_account(struct load_pipeline *pipeline)
 {
-    struct memory_budget *budget = pipeline->context->memory;
+    /* The loop cannot wait for memory. It runs one attempt at a time, and only while there is plenty.
+     * An empty load needs no more than its plan and its schema take. */
+    const bool is_unlimited = pipeline->on_loop || pipeline->request->is_empty;
 
     return memory_account_open(&(struct memory_account_options){
-        .budget = budget,
+        .budget = pipeline->context->memory,
         .user = fair_share_user(pipeline->request->user),
-        .small_bytes = LOAD_SMALL_ACCOUNT_BYTES,
-        .guaranteed_bytes = pipeline->on_loop ? SIZE_MAX : LOAD_MEMORY_GUARANTEED,
-        /* Short rows can outgrow the guarantee, and borrowers may stay open for hours. */
-        .exempt_bytes = pipeline->is_memory_exempt ? LOAD_SMALL_ACCOUNT_BYTES : 0,
+        .small_bytes = 2 * LOAD_MEMORY_MIN,
+        .guaranteed_bytes = is_unlimited ? SIZE_MAX : pipeline->minimum_bytes,
+        .prepaid_bytes = pipeline->reserved_bytes,
         .wait_ms = LOAD_MEMORY_WAIT_MS,
-        .borrow_bytes = budget != NULL ? MAX(budget->limit / 8, BORROW_BYTES_MIN) : 0,
-        .borrow_idle_ms = BORROW_IDLE_MS,
         .stop = {&pipeline->canceled, &pipeline->live.stopped}});
 }
 
@@ -794,7 +893,7 @@ static void discard_attempt(struct load_pipeline *pipeline)
 
 static bool attempt(struct load_pipeline *pipeline, struct held_body *held)
 {
-    if (is_short_of_memory(pipeline, 2))
+    if (is_short_of_memory(pipeline))
         return false;
     held->source = (struct load_source){.read = read_held, .accept = accept_held};
     pipeline->source = &held->source;

@@ -12,9 +12,8 @@
 #include "participant/ingest/tablet_router.h"
 
 enum {
-    LOAD_MEMORY_WAIT_MS = 5000,
-    LOAD_SMALL_ACCOUNT_BYTES = 4 * 1024 * 1024, /* small_bytes of a load's memory account */
-    LOAD_MEMORY_GUARANTEED = 512 * 1024 /* bytes always granted, so that small loads never starve */
+    LOAD_MEMORY_MIN = 4 * 1024 * 1024, /* bytes with which a load of any length can finish */
+    LOAD_MEMORY_WAIT_MS = 5000         /* for a need that cannot be divided */
 };
 
 /* Owned by the worker during load_body_run() and by the loop otherwise. */
@@ -24,7 +23,8 @@ struct load_pipeline {
     const struct load_options *options;
     struct load_source *source;
     struct load_result *result;
-    bool is_memory_exempt;    /* admission lets the load begin even if the loads' budget is full */
+    size_t minimum_bytes;     /* of memory, which the load is never refused */
+    size_t reserved_bytes;    /* charged by admission: minimum_bytes, or 0 */
     struct live_request live; /* live.stopped may be set at any time */
     atomic_bool canceled;     /* may be set at any time */
     atomic_bool is_reading;   /* the worker is in its source; may be read at any time */

@@ -19,6 +19,7 @@
 
 enum {
     PIECES_FIRST = 16,                  /* initial capacity of a message's piece list */
+    MESSAGE_BYTES_MIN = 16 * 1024,      /* however short memory is */
     SEAL_HEAD_BYTES = 2 * 1024 * 1024,  /* approximate limit on rowset metadata per message */
     BLOCK_REF_BYTES = 160,              /* estimated encoded metadata per block */
     REQUEST_BYTES = 8 * 1024,           /* counted per queued message, which bounds their number */
@@ -76,6 +77,7 @@ struct progress {
 struct replicator {
     struct replicator_options options;
     uint64_t backlog_bytes; /* at most the option */
+    size_t link_bytes;      /* limit on a link's message while memory is short */
     struct progress *progress;
     /* link of replica i of bucket b: link_of[b * REPLICAS_MAX + i] */
     uint16_t *link_of;
@@ -315,9 +317,15 @@ int replicator_follow_plan(struct replicator *replicator)
     return err;
 }
 
+/* The payload size that triggers a send. */
+static size_t message_bytes(const struct replicator *r)
+{
+    return MIN(r->link_bytes, KNOB(REPLICATOR_MESSAGE_BYTES));
+}
+
 void replicator_limit_backlog(struct replicator *r, size_t bytes)
 {
-    r->backlog_bytes = bytes > REPLICATOR_MESSAGE_BYTES ? bytes : REPLICATOR_MESSAGE_BYTES;
+    r->backlog_bytes = MAX(bytes, MIN(r->link_bytes, REPLICATOR_MESSAGE_BYTES));
     if (r->backlog_bytes > r->options.backlog_bytes)
         r->backlog_bytes = r->options.backlog_bytes;
 }
@@ -333,6 +341,7 @@ int replicator_open(const struct replicator_options *options, struct replicator 
     r->progress->monitor = options->calls->monitor;
     r->progress->clock = options->clock;
     r->backlog_bytes = r->options.backlog_bytes;
+    r->link_bytes = SIZE_MAX;
     int err = replicator_follow_plan(r);
     if (err != 0)
         replicator_close(r);
@@ -461,6 +470,10 @@ static void describe_replicas(const struct replicator *r, uint32_t bucket, bool 
                      any_full ? "and" : "disk full: no space left", link->node);
         else if (link->err == TG_BUSY)
             snprintf(out + len, size - len, "%sparticipant %u is overloaded", comma, link->node);
+        else if (link->err == TG_NOMEM)
+            snprintf(out + len, size - len,
+                     "%sparticipant %u lacks memory: retry later or raise its memory_bytes", comma,
+                     link->node);
         else if (link->err != 0)
             snprintf(out + len, size - len, "%sparticipant %u: %s", comma, link->node,
                      tg_strerror(link->err));
@@ -727,8 +740,7 @@ static int add_piece(struct replicator *r, uint32_t link_index, uint32_t bucket,
     buf_append(&link->payload, content.data, content.len);
     if (link->payload.err != 0)
         return tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
-    if (link->payload.len < KNOB(REPLICATOR_MESSAGE_BYTES) &&
-        link->piece_count < REPLICATE_PIECES_MAX)
+    if (link->payload.len < message_bytes(r) && link->piece_count < REPLICATE_PIECES_MAX)
         return 0;
     if (r->options.holds_pieces)
         return tg_fail(msg, TG_BUSY, DORIS_INTERNAL "the rows need more than one message");
@@ -746,8 +758,7 @@ int replicator_piece(struct replicator *replicator, uint32_t bucket, uint64_t of
 
     r->touched[bucket] = true;
     while (content.len > 0 && err == 0) {
-        size_t len = content.len < KNOB(REPLICATOR_MESSAGE_BYTES) ? content.len
-                                                                  : KNOB(REPLICATOR_MESSAGE_BYTES);
+        const size_t len = MIN(content.len, message_bytes(r));
         for (uint32_t i = 0; i < tablet->replica_count && err == 0; i++)
             if (is_target(tablet, i))
                 err = add_piece(r, r->link_of[(size_t)bucket * REPLICAS_MAX + i], bucket, offset,
@@ -756,6 +767,25 @@ int replicator_piece(struct replicator *replicator, uint32_t bucket, uint64_t of
         content = slice_of(content.data + len, content.len - len);
     }
     return err;
+}
+
+void replicator_limit_messages(struct replicator *replicator, size_t bytes)
+{
+    struct replicator *r = replicator;
+
+    r->link_bytes = MAX(bytes / MAX(r->progress->link_count, 1), MESSAGE_BYTES_MIN);
+    for (uint32_t i = 0; i < r->progress->link_count && !r->options.holds_pieces; i++) {
+        struct link *link = &r->progress->links[i];
+
+        if (link->payload.capacity / 2 <= r->link_bytes)
+            continue;
+        if (link->piece_count > 0 && link_is_healthy(r, i)) {
+            link->is_bulk = true;
+            send_message(r, i, NULL, 0, NULL, NULL);
+        }
+        link->piece_count = 0;
+        buf_close(&link->payload);
+    }
 }
 
 /* ---- Sealing ---- */

@@ -64,6 +64,9 @@ int replicator_open(const struct replicator_options *options, struct replicator 
 int replicator_follow_plan(struct replicator *replicator);
 /* Lowers the limit on bytes in flight per node from backlog_bytes, but not below one message. */
 void replicator_limit_backlog(struct replicator *replicator, size_t bytes);
+/* Makes messages so small that those being assembled for all nodes hold about `bytes`; SIZE_MAX
+ * restores their size. Sends and frees larger buffers. Does not block. */
+void replicator_limit_messages(struct replicator *replicator, size_t bytes);
 /* Does not wait for requests in flight. Accepts NULL. */
 void replicator_close(struct replicator *replicator);
 

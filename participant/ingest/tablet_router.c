@@ -13,6 +13,8 @@
 
 enum {
     SEGMENT_BYTES_MIN = 2 * 1024 * 1024,
+    MEMTABLE_COLUMN_BYTES = 1024,       /* roughly, the least that a memtable takes per column */
+    STAGED_BYTES_MAX = 8 * 1024 * 1024, /* one memtable has too few rows to use a higher limit */
     /* A first batch that is held back fits a memtable and cannot exceed LOAD_TABLETS_MAX. */
     FIRST_ROWS_MAX = 4096,
     FIRST_BYTES_MAX = 256 * 1024,
@@ -33,6 +35,7 @@ void tablet_router_init(struct tablet_router *router, const struct msg_txn_begin
     *r = (struct tablet_router){
         .plan = plan, .outputs_max = LOAD_TABLETS_MAX, .emit = emit, .ctx = ctx};
     memtable_init(&r->first, &plan->schema);
+    memtable_init(&r->staged, &plan->schema);
     r->distribution = tg_must_calloc((size_t)plan->distribution_count + 1, sizeof *r->distribution);
 }
 
@@ -60,6 +63,8 @@ void tablet_router_close(struct tablet_router *router)
     close_helper_flushes(r);
     close_flush(&r->own);
     memtable_close(&r->first);
+    memtable_close(&r->staged);
+    memory_free(r->staged_buckets);
     rowset_writer_close(&r->shared_writer);
     for (uint32_t i = 0; i < r->touched_count && r->shared.len == 0; i++) {
         struct tablet_output *output = r->outputs[r->touched[i]];
@@ -97,6 +102,17 @@ static int open_writer(const struct tablet_router *r, tablet_id tablet,
     return err != 0 ? err : writer->meta.rules.err;
 }
 
+/* Charges what an output keeps until the load ends, which grows with each block. */
+static int charge_output(struct tablet_output *output)
+{
+    enum { WRITER_BYTES = 1024 }; /* its digest and keys */
+    const struct rowset_meta *meta = &output->writer.meta;
+    const size_t bytes = sizeof *output + WRITER_BYTES + meta->columns.len + meta->rules.len +
+                         meta->block_capacity * sizeof *meta->blocks + meta->key_bytes.len;
+
+    return memory_charge_set(&output->charge, bytes) ? 0 : TG_NOMEM;
+}
+
 static int open_output(struct tablet_router *r, uint32_t bucket)
 {
     if (r->touched_count == r->outputs_max)
@@ -105,10 +121,7 @@ static int open_output(struct tablet_router *r, uint32_t bucket)
     r->touched[r->touched_count++] = bucket;
     memtable_init(&output->memtable, &r->plan->schema);
     const int err = open_writer(r, r->plan->tablets[bucket].tablet, &output->writer);
-    const struct rowset_meta *meta = &output->writer.meta;
-    enum { WRITER_BYTES = 1536 }; /* its digest, keys and first block references */
-    const size_t bytes = sizeof *output + WRITER_BYTES + meta->columns.len + meta->rules.len;
-    return err != 0 || memory_charge_set(&output->charge, bytes) ? err : TG_NOMEM;
+    return err != 0 ? err : charge_output(output);
 }
 
 /* ---- Flushing ---- */
@@ -162,6 +175,8 @@ static int complete_flush(struct tablet_router *r, struct tablet_flush *f)
     int err = load_task_wait(&f->task);
 
     r->outputs[f->bucket]->flushing = false;
+    if (err == 0)
+        err = charge_output(r->outputs[f->bucket]);
     return err != 0 ? err : r->emit(r->ctx, f->bucket, f->offset, buf_slice(&f->content));
 }
 
@@ -210,6 +225,16 @@ int tablet_router_set_helpers(struct tablet_router *router, struct thread_pool *
         close_helper_flushes(r);
     }
     r->helpers = helpers;
+    return err;
+}
+
+static int flush_and_free(struct tablet_router *r, uint32_t bucket)
+{
+    struct memtable *memtable = &r->outputs[bucket]->memtable;
+    const int err = flush(r, bucket);
+
+    r->memory -= memtable->memory;
+    memtable_close(memtable);
     return err;
 }
 
@@ -335,6 +360,84 @@ static int distribute(struct tablet_router *r, const struct vector *columns)
     return err;
 }
 
+/* ---- Staging ---- */
+
+/* Whether a memtable for each tablet of the sorted rows would take too much of the limit. */
+static bool has_too_many_tablets(const struct tablet_router *r)
+{
+    size_t tablets = 0;
+
+    if (r->memory_limit > STAGED_BYTES_MAX)
+        return false;
+    for (uint32_t b = 0; b < r->bucket_count; b++)
+        tablets += r->starts[b] != r->starts[b + 1];
+    return tablets * r->staged.column_count * MEMTABLE_COLUMN_BYTES > r->memory_limit / 2;
+}
+
+/* Flushes the staged rows, one tablet at a time. Leaves r->order and r->starts as they are. */
+static int flush_staged(struct tablet_router *r)
+{
+    const uint32_t rows = r->staged.rows;
+
+    if (rows == 0)
+        return 0;
+    uint32_t *next = memory_calloc(((size_t)r->bucket_count + 1 + rows) * sizeof *next);
+    if (next == NULL)
+        return TG_NOMEM;
+    uint32_t *order = next + r->bucket_count + 1;
+    int err = 0;
+
+    /* A counting sort, after which next[b] is the end of bucket b in `order`. */
+    for (uint32_t row = 0; row < rows; row++)
+        next[r->staged_buckets[row] + 1]++;
+    for (uint32_t b = 0; b < r->bucket_count; b++)
+        next[b + 1] += next[b];
+    for (uint32_t row = 0; row < rows; row++)
+        order[next[r->staged_buckets[row]]++] = row;
+    for (uint32_t b = 0, begin = 0; b < r->bucket_count && err == 0; begin = next[b++]) {
+        if (begin == next[b])
+            continue;
+        err = append(r, b, r->staged.columns, order + begin, next[b] - begin);
+        if (err == 0)
+            err = flush_and_free(r, b);
+    }
+    memory_free(next);
+    memory_free(r->staged_buckets);
+    r->staged_buckets = NULL;
+    memtable_close(&r->staged);
+    return err;
+}
+
+/* Stages a sorted batch, and opens the outputs of its tablets. */
+static int stage(struct tablet_router *r, const struct row_batch *batch)
+{
+    int err = batch->count > MEMTABLE_ROWS_MAX - r->staged.rows ? flush_staged(r) : 0;
+
+    for (uint32_t b = 0; b < r->bucket_count && err == 0; b++)
+        if (r->starts[b] != r->starts[b + 1] && r->outputs[b] == NULL)
+            err = open_output(r, b);
+    if (err != 0)
+        return err;
+    uint32_t *buckets = memory_realloc(r->staged_buckets,
+                                       ((size_t)r->staged.rows + batch->count) * sizeof *buckets);
+    if (buckets == NULL)
+        return TG_NOMEM;
+    r->staged_buckets = buckets;
+    memcpy(buckets + r->staged.rows, r->buckets, batch->count * sizeof *buckets);
+    return memtable_append(&r->staged, batch->columns, batch->selected, batch->count);
+}
+
+/* Adds a sorted batch to the staged rows or to the tablets' memtables, keeping the order of rows. */
+static int stage_or_distribute(struct tablet_router *r, const struct row_batch *batch)
+{
+    if (batch->count <= MEMTABLE_ROWS_MAX && (r->staged.rows > 0 || has_too_many_tablets(r)))
+        return stage(r, batch);
+    const int err = flush_staged(r);
+    return err != 0 ? err : distribute(r, batch->columns);
+}
+
+/* ---- The first batch ---- */
+
 static bool fits_first(const struct tablet_router *r, const struct row_batch *batch)
 {
     size_t bytes = r->first.memory;
@@ -383,15 +486,7 @@ static int extend_first(struct tablet_router *r, const struct row_batch *batch,
     return err;
 }
 
-static int distribute_first(struct tablet_router *r)
-{
-    int err = r->first.rows > 0 ? distribute(r, r->first.columns) : 0;
-
-    memtable_close(&r->first);
-    return err;
-}
-
-/* Encodes the first batch as the only one, passing one memtable from tablet to tablet. */
+/* Encodes the first batch by itself, passing one memtable from tablet to tablet. */
 static int flush_first(struct tablet_router *r)
 {
     struct memtable shared;
@@ -418,6 +513,16 @@ static int flush_first(struct tablet_router *r)
         memtable_init(memtable, shared.schema);
     }
     memtable_close(&shared);
+    memtable_close(&r->first);
+    return err;
+}
+
+static int distribute_first(struct tablet_router *r)
+{
+    if (r->first.rows > 0 && has_too_many_tablets(r))
+        return flush_first(r);
+    int err = r->first.rows > 0 ? distribute(r, r->first.columns) : 0;
+
     memtable_close(&r->first);
     return err;
 }
@@ -487,31 +592,55 @@ static int share_first(struct tablet_router *r)
     return err;
 }
 
-/* Flushes the largest memtables until none exceeds `each` bytes, and together they do not exceed `all`. */
-static int shrink(struct tablet_router *r, size_t each, size_t all)
+/* ---- Keeping to the limit ---- */
+
+size_t tablet_router_memory(const struct tablet_router *router)
 {
-    while (r->memory > MIN(each, all)) {
+    return router->memory + router->staged.memory +
+           router->staged.rows * sizeof *router->staged_buckets;
+}
+
+/* The bytes that one memtable may hold, which leaves the memory that its flush needs. */
+static size_t memtable_limit(const struct tablet_router *r)
+{
+    const size_t quarter = r->memory_limit / 4;
+
+    return r->memory_limit >= 2 * SEGMENT_BYTES_MIN ? MAX(quarter, SEGMENT_BYTES_MIN) : quarter;
+}
+
+/* Vectors grow by half. A flush makes a sorted copy, and encodes it into a buffer that doubles. */
+size_t tablet_router_headroom(const struct tablet_router *router)
+{
+    const size_t largest = MIN(router->memory, memtable_limit(router));
+
+    return router->memory / 2 + 3 * largest + 4 * router->staged.memory;
+}
+
+/* Flushes the staged rows if the limit is exceeded, and then the largest memtables until no limit is. */
+static int shrink(struct tablet_router *r)
+{
+    const size_t each = memtable_limit(r), all = r->memory_limit;
+    int err = tablet_router_memory(r) > all ? flush_staged(r) : 0;
+
+    while (err == 0 && r->memory > each) {
         uint32_t largest = r->touched[0];
         for (uint32_t i = 1; i < r->touched_count; i++)
             if (r->outputs[r->touched[i]]->memtable.memory > r->outputs[largest]->memtable.memory)
                 largest = r->touched[i];
         if (r->memory <= all && r->outputs[largest]->memtable.memory <= each)
             break;
-        int err = flush(r, largest);
-        if (err != 0)
-            return err;
-        r->memory -= r->outputs[largest]->memtable.memory;
-        memtable_close(&r->outputs[largest]->memtable);
+        err = flush_and_free(r, largest);
     }
-    return 0;
+    return err;
 }
 
 int tablet_router_release(struct tablet_router *router, size_t memory_limit)
 {
+    router->memory_limit = memory_limit;
     int err = distribute_first(router);
 
     if (err == 0)
-        err = shrink(router, memory_limit, memory_limit);
+        err = shrink(router);
     close_flush(&router->own);
     return err;
 }
@@ -521,13 +650,13 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
 {
     struct tablet_router *r = router;
 
+    r->memory_limit = memory_limit;
     if (continues_first(r, batch))
         return extend_first(r, batch, partitions);
     int err = batch->rows > 0 ? distribute_first(r) : 0;
 
     if (err == 0)
         err = reserve(r, batch->rows);
-    r->memory_limit = memory_limit;
     while (err == 0 && r->flush_count > 0 && load_task_is_done(&r->flushes[r->first_flush].task))
         err = complete_oldest(r);
     if (err != 0 || batch->count == 0)
@@ -539,11 +668,10 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
         sort_by_bucket(r, batch, partitions);
         err = r->rows == 0 && fits_first(r, batch)
                   ? memtable_append(&r->first, batch->columns, NULL, batch->rows)
-                  : distribute(r, batch->columns);
+                  : stage_or_distribute(r, batch);
     }
     r->rows += batch->count;
-    /* A flush needs twice the memory of its memtable again. */
-    return err != 0 ? err : shrink(r, MAX(memory_limit / 4, SEGMENT_BYTES_MIN), memory_limit);
+    return err != 0 ? err : shrink(r);
 }
 
 int tablet_router_finish(struct tablet_router *router)
@@ -554,12 +682,10 @@ int tablet_router_finish(struct tablet_router *router)
     if (err != 0 || r->shared.len > 0)
         return err;
     err = flush_first(r);
-    for (uint32_t i = 0; i < r->touched_count && err == 0; i++) {
-        uint32_t b = r->touched[i];
-        err = flush(r, b);
-        r->memory -= r->outputs[b]->memtable.memory;
-        memtable_close(&r->outputs[b]->memtable);
-    }
+    if (err == 0)
+        err = flush_staged(r);
+    for (uint32_t i = 0; i < r->touched_count && err == 0; i++)
+        err = flush_and_free(r, r->touched[i]);
     if (err == 0)
         err = tablet_router_set_helpers(r, NULL);
     for (uint32_t i = 0; i < r->touched_count && err == 0; i++)

@@ -3,6 +3,9 @@
  * When over its memory limit, it flushes the largest memtable early. A bucket, of whichever
  * partition, is an index into the plan's tablets, which may grow between batches.
  *
+ * Even a memtable with one row takes about 1 KiB per column. If the limit is too low for that many
+ * memtables, the rows of all tablets are staged in one, and then written tablet by tablet.
+ *
  * One thread uses a router and gets its calls of emit. With helpers, memtables of different tablets
  * are sorted and encoded in parallel, while new ones fill. */
 #ifndef TG_PARTICIPANT_INGEST_TABLET_ROUTER_H
@@ -70,6 +73,9 @@ struct tablet_router {
     /* A small first batch, indexed by `order` and `starts`; further small ones may extend it. If no
      * other follows, the tablets get their rows one after the other and can share one memtable. */
     struct memtable first;
+    /* Rows of any tablets, which follow those in the tablets' own memtables. */
+    struct memtable staged;
+    uint32_t *staged_buckets; /* of each staged row */
     /* One block with the rows of `first` for all tablets. It is not passed to `emit`. */
     struct buf shared; /* empty if the tablets share no block */
     struct rowset_writer shared_writer;
@@ -101,6 +107,10 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
 /* Flushes and frees memtables, largest first, until at most memory_limit bytes remain. Also frees
  * the buffers for flushing. Errors are those of tablet_router_add. */
 int tablet_router_release(struct tablet_router *router, size_t memory_limit);
+/* The bytes that hold rows which are not yet flushed. */
+size_t tablet_router_memory(const struct tablet_router *router);
+/* Estimates the further bytes that the router needs to grow its memtables once and to flush them. */
+size_t tablet_router_headroom(const struct tablet_router *router);
 /* Flushes all memtables and finalizes the rowset metadata. */
 int tablet_router_finish(struct tablet_router *router);
 

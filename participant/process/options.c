@@ -69,7 +69,7 @@ const struct config_option participant_option_table[] = {
     BYTES(load_memory_bytes, 16ull << 20, 64 * GIB, "128m",
           "Memory per load for rows that are not yet encoded.", NULL),
     BYTES(loads_memory_bytes, 16ull << 20, 1024 * GIB, "2g",
-          "Memory for all loads; while it is short, new ones wait and running ones borrow.", NULL),
+          "Memory for all loads, at most half of memory_bytes; an open upload takes 4 MiB.", NULL),
     NUMBER(streaming_load_max_mb, 1, 1024 * 1024, "102400",
            "Maximum size of a load's body, in MiB.", NULL),
     NUMBER(streaming_load_json_max_mb, 1, 100, "100",

@@ -320,13 +320,11 @@ static void refresh_metrics(void *data)
     metrics_set_gauge("tidegate_memory_bytes", "memory used by all requests",
                       atomic_load(&p->memory.used));
     metrics_set_gauge("tidegate_memory_waiting", "requests that wait for memory",
-                      atomic_load(&p->memory.waiters) +
-                          atomic_load(&p->core.load_memory.borrow_waiters));
+                      atomic_load(&p->memory.waiters));
     metrics_set_gauge("tidegate_reads_memory_bytes", "memory used by reads and statements",
                       atomic_load(&p->core.read_memory.used));
     metrics_set_gauge("tidegate_loads_memory_bytes", "memory used by loads",
-                      atomic_load(&p->core.load_memory.used) +
-                          atomic_load(&p->core.load_memory.borrowed));
+                      atomic_load(&p->core.load_memory.used));
     metrics_set_counter("tidegate_loads_memory_refused_total", "loads rejected by the memory limit",
                         atomic_load(&p->core.loads.memory_refusals));
     metrics_set_gauge("tidegate_loads_queued", "loads that wait for admission",

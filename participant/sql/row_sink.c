@@ -82,6 +82,11 @@ static bool is_ahead(struct load_source *source)
     return body_queue_has_chunk(source->ctx);
 }
 
+static size_t limit_buffers(struct load_source *source, bool is_short)
+{
+    return body_queue_limit(source->ctx, is_short);
+}
+
 static void interrupt(void *data)
 {
     struct row_sink *s = data;
@@ -211,7 +216,8 @@ static bool start(struct row_sink *s, bool has_all_rows)
         (s->work->txn != NULL && !sql_txn_join(s->work, table, &s->request)))
         return false;
     body_queue_init(&s->queue, s->work->node->loads->clock, size_hint, on_space, s);
-    s->source = (struct load_source){.read = read_queue, .is_ahead = is_ahead, .ctx = &s->queue};
+    s->source = (struct load_source){
+        .read = read_queue, .is_ahead = is_ahead, .limit_buffers = limit_buffers, .ctx = &s->queue};
     s->has_started = true;
     s->post = (struct loop_call){.run = start_on_loop, .data = s};
     loop_post(s->work->node->loop, &s->post);

@@ -7,6 +7,7 @@ import contextlib
 import gzip
 import json
 import signal
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -260,7 +261,7 @@ def test_concurrent_loads_share_memory(cluster):
 
 @pytest.mark.long
 def test_idle_uploads_that_all_begin_to_send(cluster):
-    """They were admitted while they used little memory, and together need several times the limit."""
+    """Together they need several times the limit, so most stay queued until others have ended."""
     c = cluster(1, 1, participant=["loads_memory_bytes=32m"])
     c.sql("CREATE DATABASE d")
     c.create_table("w", "k INT, v STRING")
@@ -282,39 +283,29 @@ def test_idle_uploads_that_all_begin_to_send(cluster):
     wait_until("the memory is released", lambda: node.metric("tidegate_loads_memory_bytes") == 0)
 
 
-def test_small_load_and_abort_while_uploads_wait_for_memory(cluster):
+def test_small_load_and_abort_while_an_upload_waits_for_memory(cluster):
     c = cluster(1, 1, participant=["loads_memory_bytes=32m"])
     c.sql("CREATE DATABASE d")
     c.create_table("w", "k INT, v STRING")
-    node, uploads = c.participants[0], []
-    headers = {"Transfer-Encoding": "chunked", "Expect": "100-continue"}
-    body = b"".join(b"%d\t%0100d\n" % (-k, k) for k in range(40000))
-    for n in range(21):
-        uploads.append(
-            tide.send(node.http, "PUT", "/api/d/w/_stream_load", headers | {"label": f"u{n}"})
+    node = c.participants[0]
+    headers = {"Transfer-Encoding": "chunked", "format": "json", "read_json_by_line": "false"}
+    with contextlib.ExitStack() as stack:
+        for _ in range(6):
+            stack.enter_context(c.open_load("w"))
+        since = time.monotonic()
+        document = tide.chunk(b'{"k": 1, "v": "' + b"x" * (4 << 20))
+        headers["label"] = "document"
+        sock = stack.enter_context(
+            tide.send(node.http, "PUT", "/api/d/w/_stream_load", headers, document)
         )
-        assert uploads[-1].recv(100).startswith(b"HTTP/1.1 100")
-
-    def stay_open(sock):
-        with sock:
-            sock.sendall(tide.chunk(body))
-            return read_response(sock).json()["Message"]
-
-    with ThreadPoolExecutor(len(uploads)) as pool:
-        messages = pool.map(stay_open, uploads[1:])
-        wait_until(
-            "no more can be borrowed",
-            lambda: (
-                node.metric("tidegate_loads_memory_bytes") > 42 << 20
-                and node.metric("tidegate_memory_waiting")
-            ),
-        )
-        waiter = pool.submit(stay_open, uploads[0])
-        c.load_ok("w", b"1\ta\n" * 15000)  # needs more than its guaranteed memory
-        for n in range(len(uploads)):
-            assert c.two_phase({"label": f"u{n}", "txn_operation": "abort"})["status"] == "Success"
-            waiter.result()  # before further aborts free memory
-        assert {text.split("]")[0] for text in (waiter.result(), *messages)} == {"[CANCELLED"}
+        has_failed = lambda: node.metric("tidegate_loads_memory_refused_total")
+        wait_until("it waits", lambda: node.metric("tidegate_memory_waiting") or has_failed())
+        c.two_phase({"label": "document", "txn_operation": "abort"})
+        c.load_ok("w", b"1\ta\n" * 15000)
+        message = read_response(sock).json()["Message"]
+        # On a slow machine, the wait of 5 seconds can end before the abort arrives.
+        assert message.startswith("[CANCELLED]") or time.monotonic() - since >= 5
+        assert "memory" in message
     assert c.sql("SELECT count(*) FROM d.w")["data"] == [[15000]]
 
 

@@ -231,7 +231,7 @@ def test_one_user_cannot_hold_all_slots_and_workers(start):
 def hold_memory(user, node, total):
     """Starts idle uploads until loads use `total` bytes, and returns their sockets. Each upload is
     so small that its memory is guaranteed, so none waits or fails."""
-    uploads, headers = [], {"Content-Length": 60_000, "Expect": "100-continue", "where": "k > 0"}
+    uploads, headers = [], {"Content-Length": 16_000, "Expect": "100-continue", "where": "k > 0"}
     while node.metric("tidegate_loads_memory_bytes") < total:
         uploads.append(user.send(node, "PUT", "/api/d/t/_stream_load", headers))
         assert uploads[-1].recv(100).startswith(b"HTTP/1.1 100")
@@ -244,7 +244,7 @@ def test_large_load_does_not_begin_in_the_memory_of_small_ones(start):
     node = c.participants[0]
     hold_memory(ann, node, 28 << 20)
     headers = {"Content-Length": 8 << 20, "Expect": "100-continue", "label": "large"}
-    large = ann.send(node, "PUT", "/api/d/t/_stream_load", headers)
+    large = ann.send(node, "PUT", "/api/d/t/_stream_load", headers | {"timeout": 2})
     assert "memory limit exceeded" in tide.read_response(large).json()["Message"]
     assert c.load_state("large") == "UNKNOWN"
     assert ann.load(b"2\n")["NumberLoadedRows"] == 1
@@ -276,7 +276,7 @@ def test_full_memory_does_not_refuse(start, kind):
             with ThreadPoolExecutor() as pool:
                 commit = pool.submit(db.commit)
                 tide.wait_until("it is queued", lambda: node.metric("tidegate_loads_queued"))
-                assert "memory limit exceeded" in ann.load(b"2\n" * 40_000)["Message"]
+                assert "memory limit exceeded" in ann.load(b"2\n" * 40_000, timeout=2)["Message"]
                 for upload in uploads:
                     upload.close()
                 commit.result()
@@ -289,20 +289,15 @@ def test_idle_uploads_of_one_user_leave_memory_for_others(start):
     node, path, uploads = c.participants[0], "/api/d/t/_stream_load", []
 
     def fill():
-        if not node.metric("tidegate_loads_queued"):
-            uploads.append(ann.send(node, "PUT", path, {"Content-Length": 300_000}, b"1\n"))
-        return node.metric("tidegate_loads_memory_refused_total") > 0
+        uploads.append(ann.send(node, "PUT", path, {"Content-Length": 300_000}, b"1\n"))
+        return node.metric("tidegate_loads_queued") > 0
 
     tide.wait_until("the uploads hold all memory", fill, every=0)
-    assert node.metric("tidegate_loads_memory_bytes") <= (128 + 32 + 4) << 20  # 32 may be borrowed
+    assert node.metric("tidegate_loads_memory_bytes") == 112 << 20
     assert bob.load(b"2\n" * 100_000)["NumberLoadedRows"] == 100_000
 
-    # A chunked upload may be empty, so it waits for memory instead of being refused.
-    queued = node.metric("tidegate_loads_queued_total")
+    # An empty upload needs no memory, even if its length is unknown.
     empty = ann.send(node, "PUT", path, {"Transfer-Encoding": "chunked"}, tide.chunk(b""))
-    tide.wait_until("it is queued", lambda: node.metric("tidegate_loads_queued_total") > queued)
-    for upload in uploads:
-        upload.close()
     assert tide.read_response(empty).json()["Status"] == "Success"
 
 

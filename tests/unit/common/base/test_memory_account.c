@@ -150,10 +150,10 @@ static void test_a_waiter_gets_freed_memory(void **state)
 static struct memory_budget child = {
     .parent = &budget, .limit = 16 * MIB, .holders = "loads", .advice = "advice"};
 
-static void test_exempt_bytes_are_limited_only_by_the_parent(void **state)
+static void test_prepaid_bytes_are_charged_once(void **state)
 {
     struct memory_account *account = memory_account_open(
-        &(struct memory_account_options){.budget = &child, .exempt_bytes = 4 * MIB});
+        &(struct memory_account_options){.budget = &child, .prepaid_bytes = 4 * MIB});
     struct memory_charge charge = {0};
 
     (void)state;
@@ -161,121 +161,34 @@ static void test_exempt_bytes_are_limited_only_by_the_parent(void **state)
     memory_budget_force(&child, 16 * MIB);
     assert_true(memory_charge_set(&charge, 4 * MIB));
     assert_false(memory_charge_set(&charge, 4 * MIB + 1));
+    memory_budget_release(&child, 12 * MIB);
+    assert_true(memory_charge_set(&charge, 6 * MIB));
+    assert_int_equal(atomic_load(&child.used), 6 * MIB);
     assert_true(memory_charge_set(&charge, 0));
-    memory_budget_force(&budget, 40 * MIB);
-    assert_false(memory_charge_set(&charge, MIB));
+    assert_int_equal(atomic_load(&child.used), 4 * MIB);
     leave(account);
-    memory_budget_release(&budget, 40 * MIB);
-    memory_budget_release(&child, 16 * MIB);
+    memory_budget_release(&child, 4 * MIB);
+    assert_int_equal(atomic_load(&budget.used), 0);
 }
 
-static uint64_t borrow_idle_ms;
-static atomic_bool stops_borrowing;
-
-/* Grows to 6 MiB in steps. Returns its argument if it got them. */
-static void *borrow(void *granted)
+static void test_headroom_is_granted_in_a_full_budget(void **state)
 {
     struct memory_account *account =
-        memory_account_open(&(struct memory_account_options){.budget = &child,
-                                                             .wait_ms = 1,
-                                                             .borrow_bytes = 8 * MIB,
-                                                             .borrow_idle_ms = borrow_idle_ms,
-                                                             .stop = {&stops_borrowing}});
+        memory_account_open(&(struct memory_account_options){.budget = &child});
     struct memory_charge charge = {0};
-    bool fits = true;
 
+    (void)state;
     memory_account_enter(account);
-    for (size_t bytes = MIB; fits && bytes <= 6 * MIB; bytes += MIB) {
-        fits = memory_charge_set(&charge, bytes);
-        nanosleep(&(struct timespec){.tv_nsec = 2000000}, NULL); /* lets the others compete */
-    }
-    (void)memory_charge_set(&charge, 0);
+    assert_true(memory_charge_set(&charge, 2 * MIB));
+    memory_account_set_headroom(account, MIB);
+    memory_budget_force(&child, 14 * MIB);
+    assert_true(memory_charge_set(&charge, 3 * MIB));
+    assert_false(memory_charge_set(&charge, 3 * MIB + 1));
+    assert_true(memory_charge_set(&charge, 0));
+    memory_account_set_headroom(account, 0);
+    assert_false(memory_charge_set(&charge, MIB));
     leave(account);
-    return fits ? granted : NULL;
-}
-
-static void test_borrowers_finish_although_the_budget_stays_full(void **state)
-{
-    pthread_t threads[20];
-    int granted = 0;
-
-    borrow_idle_ms = 60000;
-    memory_budget_force(&child, 16 * MIB);
-    atomic_store(&budget.peak, 0);
-    for (int i = 0; i < 20; i++)
-        assert_int_equal(pthread_create(&threads[i], NULL, borrow, state), 0);
-    for (int i = 0; i < 20; i++) {
-        void *result;
-        pthread_join(threads[i], &result);
-        granted += result != NULL;
-    }
-    assert_int_equal(granted, 20);
-    assert_in_range(atomic_load(&budget.peak), (16 + 6) * MIB, (16 + 2 * 8) * MIB);
-    /* The parent's limit holds, and waiting for other borrowers would not help. */
-    memory_budget_force(&budget, 40 * MIB);
-    assert_null(borrow(state));
-    memory_budget_release(&budget, 40 * MIB);
-    memory_budget_release(&child, 16 * MIB);
-    assert_int_equal(atomic_load(&budget.used) + atomic_load(&child.borrowed), 0);
-}
-
-static void test_wait_behind_idle_borrowers(void **state)
-{
-    pthread_t thread;
-    void *result;
-
-    memory_budget_force(&child, 40 * MIB);
-    atomic_store(&child.borrowed, 9 * MIB);
-    borrow_idle_ms = 30;
-    assert_null(borrow(state));
-
-    borrow_idle_ms = UINT64_MAX;
-    assert_int_equal(pthread_create(&thread, NULL, borrow, state), 0);
-    while (atomic_load(&child.borrow_waiters) == 0)
-        sched_yield();
-    const bool ends_reads = memory_budget_is_contended(&budget);
-    atomic_store(&stops_borrowing, true);
-    pthread_join(thread, &result);
-    assert_null(result);
-    assert_false(ends_reads);
-    atomic_store(&stops_borrowing, false);
-    atomic_store(&child.borrowed, 0);
-    memory_budget_release(&child, 40 * MIB);
-}
-
-static struct memory_charge other_borrower;
-static int other_steps; /* that remain until other_borrower is freed */
-
-/* Lets the other borrower take one step in each sleep of a waiter, whatever the scheduler does. */
-int nanosleep(const struct timespec *span, struct timespec *left)
-{
-    if (other_steps == 0)
-        return clock_nanosleep(CLOCK_MONOTONIC, 0, span, left) == 0 ? 0 : -1;
-    assert_true(memory_charge_set(&other_borrower, other_borrower.bytes - 1));
-    if (--other_steps == 0) {
-        memory_account_close(other_borrower.account);
-        assert_true(memory_charge_set(&other_borrower, 0));
-    }
-    return 0;
-}
-
-static void test_wait_lasts_while_a_borrower_makes_progress(void **state)
-{
-    struct tg_errmsg msg;
-
-    borrow_idle_ms = 30;
-    memory_budget_force(&child, 16 * MIB);
-    atomic_store(&child.borrowed, 2 * MIB); /* by a third borrower */
-    memory_account_enter(memory_account_open(&(struct memory_account_options){
-        .budget = &child, .wait_ms = 1, .borrow_bytes = 8 * MIB, .borrow_idle_ms = 1}));
-    assert_true(memory_charge_set(&other_borrower, 5 * MIB));
-    memory_budget_fail(&child, MIB, &msg);
-    assert_non_null(strstr(msg.text, "loads on this node use 25 of 16 MiB"));
-    other_steps = 100;
-    assert_non_null(borrow(state));
-    assert_int_equal(other_steps, 0);
-    assert_int_equal(atomic_exchange(&child.borrowed, 0), 2 * MIB);
-    memory_budget_release(&child, 16 * MIB);
+    memory_budget_release(&child, 14 * MIB);
 }
 
 static void test_trims_near_the_limit_and_when_idle(void **state)
@@ -352,10 +265,8 @@ int main(void)
         cmocka_unit_test(test_small_requests_come_first),
         cmocka_unit_test(test_waiters_do_not_deadlock),
         cmocka_unit_test(test_a_waiter_gets_freed_memory),
-        cmocka_unit_test(test_borrowers_finish_although_the_budget_stays_full),
-        cmocka_unit_test(test_exempt_bytes_are_limited_only_by_the_parent),
-        cmocka_unit_test(test_wait_behind_idle_borrowers),
-        cmocka_unit_test(test_wait_lasts_while_a_borrower_makes_progress),
+        cmocka_unit_test(test_prepaid_bytes_are_charged_once),
+        cmocka_unit_test(test_headroom_is_granted_in_a_full_budget),
         cmocka_unit_test(test_trims_near_the_limit_and_when_idle),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,7 +14,7 @@ enum { MB = 1000 * 1000, BYTES_PER_S = 10 * MB, LOADS_MAX = 8192, GROUPS = 2 };
 
 /* Clients of one kind. */
 struct group {
-    uint64_t size, user, memory;
+    uint64_t size, user;
     uint64_t per_s, writers;       /* an open or a closed loop */
     uint64_t timeout_ms;           /* 0: none */
     uint64_t extra_ms;             /* that a load spends in `extra`, without CPU */
@@ -40,7 +40,6 @@ static struct {
 static struct group *reset(struct group first)
 {
     memset(&m, 0, sizeof m);
-    m.admission.free_memory = UINT64_MAX;
     m.groups[0] = first;
     return m.groups;
 }
@@ -53,9 +52,7 @@ static void send_load(struct group *group)
 
     m.used = MAX(m.used, m.free_from + 1);
     *load = (struct model_load){
-        .ticket = {.user = group->user, .size = group->size, .memory = group->memory},
-        .group = group,
-        .sent_ms = m.now_ms};
+        .ticket = {.user = group->user, .size = group->size}, .group = group, .sent_ms = m.now_ms};
     group->active++;
     if (admission_is_full(&m.admission, &load->ticket)) {
         admission_enqueue(&m.admission, &load->ticket, m.now_ms);
@@ -100,8 +97,8 @@ static void tick(void)
         if (m.loads[i].group != NULL)
             advance(&m.loads[i], BYTES_PER_S / 1000 * ADMISSION_TICK_MS / MAX(running, 1));
     admission_tick(&m.admission, m.commit_ms, m.now_ms);
-    while (admission_next(&m.admission, m.now_ms) != NULL)
-        continue;
+    for (struct admission_ticket *t; (t = admission_next(&m.admission, m.now_ms)) != NULL;)
+        admission_run(&m.admission, t);
     for (struct group *g = m.groups; g < m.groups + GROUPS; g++) {
         for (g->due += g->per_s * ADMISSION_TICK_MS; g->due >= 1000; g->due -= 1000)
             send_load(g);
@@ -166,20 +163,6 @@ static void test_few_small_loads_run_beyond_those_that_finish(void **state)
     assert_in_range(g->active - m.admission.queued, 4, 12);
 }
 
-static void test_lasting_waits_for_memory_are_overload(void **state)
-{
-    (void)state;
-    reset((struct group){0});
-    m.admission.has_memory_waiters = true;
-    run(4);
-    assert_false(admission_is_overloaded(&m.admission, m.now_ms));
-    run(60);
-    assert_true(admission_is_overloaded(&m.admission, m.now_ms));
-    m.admission.has_memory_waiters = false;
-    run(6);
-    assert_false(admission_is_overloaded(&m.admission, m.now_ms));
-}
-
 static void test_patient_writers_do_not_starve(void **state)
 {
     struct group *g = reset((struct group){.size = MB, .writers = 64});
@@ -241,146 +224,23 @@ static void test_idle_uploads_use_no_capacity(void **state)
     assert_in_range(run(60), 85, 100);
 }
 
-/* Sends loads that need 16 MiB each, and returns how many of them need not queue. */
-static uint64_t send_burst(struct group *group, uint64_t count)
+static void test_load_that_lacks_memory_stays_queued(void **state)
 {
-    const uint64_t queued = group->queued;
-
-    group->size = 8 * MB;
-    group->memory = 16 << 20;
-    for (uint64_t i = 0; i < count; i++)
-        send_load(group);
-    return count - (group->queued - queued);
-}
-
-static void test_burst_waits_for_memory(void **state)
-{
-    struct group *g = reset((struct group){.extra_ms = 2000, .extra = ADMISSION_BEGINNING});
+    struct admission_ticket lacking = {.size = MB, .lacks_memory = true};
+    const struct group *g = reset((struct group){.size = MB, .per_s = 1});
 
     (void)state;
-    m.admission.free_memory = 50 << 20;
-    assert_int_equal(send_burst(g, 10), 3);
-    run(1); /* loads that wait for the leader keep their memory */
-    assert_int_equal(m.admission.queued, 7);
+    assert_true(admission_is_full(&m.admission, &lacking));
+    admission_enqueue(&m.admission, &lacking, m.now_ms);
+    run(4);
+    assert_false(admission_is_overloaded(&m.admission, m.now_ms));
     run(60);
-    assert_int_equal(g->stored, 10);
-    assert_int_equal(m.admission.starting_memory, 0);
-
-    static const enum admission_activity make_room[] = {ADMISSION_IDLE, ADMISSION_FINISHING};
-    for (size_t i = 0; i < 2; i++) {
-        g = reset((struct group){.extra_ms = UINT64_MAX, .extra = make_room[i]});
-        m.admission.free_memory = 50 << 20;
-        assert_int_equal(send_burst(g, 10), 3);
-        run(2);
-        assert_int_equal(m.admission.queued, 0);
-    }
-}
-
-static void test_each_user_runs_one_load_without_memory(void **state)
-{
-    struct group *g = reset((struct group){.extra_ms = UINT64_MAX, .extra = ADMISSION_BUSY});
-
-    (void)state;
-    m.admission.free_memory = 0;
-    assert_int_equal(send_burst(g, 3), 1);
-    run(20);
-    assert_int_equal(m.admission.queued, 2);
-    struct admission_ticket of_other_class = {.size = MB, .memory = 4 * MB};
-    assert_false(admission_is_full(&m.admission, &of_other_class));
-    of_other_class.lacks_memory = true;
-    assert_true(admission_is_full(&m.admission, &of_other_class));
-    g[1].user = 1;
-    assert_int_equal(send_burst(&g[1], 3), 1);
-    run(10);
-    assert_int_equal(g[1].stored, 3);
-
-    /* The old load has taken its memory, so none is kept for it. */
-    m.admission.free_memory = 32 << 20;
+    assert_true(admission_is_overloaded(&m.admission, m.now_ms));
+    assert_int_equal(lacking.state, TICKET_QUEUED);
+    assert_int_equal(g->queued, 0); /* loads that have memory pass it */
+    lacking.lacks_memory = false;
     tick();
-    assert_in_range(m.admission.queued, 0, 1);
-}
-
-static void test_large_load_leaves_the_memory_of_small_ones(void **state)
-{
-    struct admission admission = {.free_memory = 256 * MB, .free_for_large = 16 * MB};
-    struct admission_ticket first = {.memory = 16 * MB, .is_large = true}, second = first;
-    const struct admission_ticket small = {.memory = MB};
-
-    (void)state;
-    admission_run(&admission, &first);
-    assert_true(admission_is_full(&admission, &second));
-    assert_false(admission_is_full(&admission, &small));
-    admission.free_for_large = 32 * MB;
-    assert_false(admission_is_full(&admission, &second));
-}
-
-/* An upload that waits for its client, and a load that arrives after it. */
-struct slow_case {
-    uint64_t size, kib_per_s, sending_s, free_mb;
-    uint64_t next_user, next_size;
-    uint64_t queued_s; /* expected of the next load */
-};
-
-static uint64_t queued_seconds(const struct slow_case *c)
-{
-    struct admission admission = {.free_memory = 256 * MB, .free_for_large = c->free_mb * MB};
-    struct admission_ticket slow = {.size = c->size, .memory = 16 * MB, .is_large = true};
-    struct admission_ticket next = {
-        .user = c->next_user, .size = c->next_size, .memory = 16 * MB, .is_large = true};
-    struct admission_ticket busy = next; /* a user's only load of a class would not wait */
-    uint64_t now_ms = 0;
-
-    slow.activity = ADMISSION_IDLE;
-    admission_run(&admission, &slow);
-    busy.activity = ADMISSION_BUSY;
-    busy.memory = 1;
-    if (next.user != slow.user || next.size != slow.size)
-        admission_run(&admission, &busy);
-    while (admission_is_full(&admission, &next) && now_ms < 1000 * 1000) {
-        now_ms += ADMISSION_TICK_MS;
-        slow.progress = c->kib_per_s * 1024 * MIN(now_ms, c->sending_s * 1000) / 1000;
-        admission_tick(&admission, 0, now_ms);
-    }
-    return now_ms / 1000;
-}
-
-static void test_slow_upload_keeps_its_memory_reserved(void **state)
-{
-    enum { SIZE = 100 * MB };
-    static const struct slow_case cases[] = {
-        {SIZE, 128, 100, 20, 0, SIZE, 60},  /* for at most one minute */
-        {SIZE, 16, 100, 20, 0, SIZE, 60},   /* at a low rate too */
-        {SIZE, 128, 10, 20, 0, SIZE, 12},   /* until the client stops */
-        {SIZE, 128, 100, 10, 0, SIZE, 102}, /* the next does not fit beside it */
-        {SIZE, 1, 100, 20, 0, SIZE, 0},     /* the client sends too little */
-        {0, 128, 100, 20, 0, 0, 0},         /* the size is unknown */
-        {SIZE, 128, 100, 20, 0, 0, 0},      /* the size of the next is unknown */
-        {SIZE, 128, 100, 20, 1, SIZE, 0},   /* the next is another user's */
-    };
-
-    (void)state;
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
-        assert_int_equal(queued_seconds(&cases[i]), cases[i].queued_s);
-}
-
-static void test_slow_upload_delays_no_small_load_and_none_once_it_is_stored(void **state)
-{
-    struct admission admission = {.free_memory = 20 * MB, .free_for_large = 20 * MB};
-    struct admission_ticket slow = {.size = 4 * MB, .memory = 16 * MB, .is_large = true};
-    const struct admission_ticket large = slow, small = {.size = MB, .memory = 5 * MB};
-    uint64_t now_ms = 0;
-
-    (void)state;
-    admission_run(&admission, &slow);
-    slow.progress = MB;
-    while (now_ms < 1000)
-        admission_tick(&admission, 0, now_ms += ADMISSION_TICK_MS);
-    assert_int_equal(admission.active, 1);
-    assert_true(admission_is_full(&admission, &large));
-    assert_false(admission_is_full(&admission, &small));
-    slow.activity = ADMISSION_FINISHING;
-    admission_tick(&admission, 0, now_ms + ADMISSION_TICK_MS);
-    assert_false(admission_is_full(&admission, &large));
+    assert_int_equal(lacking.state, TICKET_RUNNING);
 }
 
 int main(void)
@@ -389,16 +249,11 @@ int main(void)
         cmocka_unit_test(test_goodput_and_recovery),
         cmocka_unit_test(test_limit_is_rounded_to_whole_loads),
         cmocka_unit_test(test_few_small_loads_run_beyond_those_that_finish),
-        cmocka_unit_test(test_lasting_waits_for_memory_are_overload),
         cmocka_unit_test(test_patient_writers_do_not_starve),
         cmocka_unit_test(test_others_pass_a_flood),
         cmocka_unit_test(test_what_is_not_overload),
         cmocka_unit_test(test_idle_uploads_use_no_capacity),
-        cmocka_unit_test(test_burst_waits_for_memory),
-        cmocka_unit_test(test_each_user_runs_one_load_without_memory),
-        cmocka_unit_test(test_large_load_leaves_the_memory_of_small_ones),
-        cmocka_unit_test(test_slow_upload_keeps_its_memory_reserved),
-        cmocka_unit_test(test_slow_upload_delays_no_small_load_and_none_once_it_is_stored),
+        cmocka_unit_test(test_load_that_lacks_memory_stays_queued),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

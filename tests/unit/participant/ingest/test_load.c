@@ -122,7 +122,7 @@ static void end_memory_wait(void *data)
     struct memory_wait *wait = data;
 
     assert_int_equal(wait->f->context.admission.queued, 1);
-    fake_clock_advance_ms(&wait->f->clock, LOAD_MEMORY_WAIT_MS);
+    fake_clock_advance_ms(&wait->f->clock, ADMISSION_QUEUE_MS_MAX * 1000);
     loop_timer_close(wait->timer);
 }
 
@@ -137,6 +137,7 @@ static void test_memory_limit(void **state)
         buf_printf(&body, "%d\t%s\n", i, "some text that makes the body larger than a small one");
     atomic_store(&f.memory.used, f.memory.limit);
     /* Memory that another user holds does not keep the load out. */
+    atomic_store(&memory_budget_user(&f.memory, fair_share_user("other"))->used, f.memory.limit);
     assert_int_equal(load(&f, "", buf_cstr(&body)), LOAD_SUCCESS);
     atomic_store(&memory_budget_user(&f.memory, fair_share_user("root"))->used, f.memory.limit);
     struct memory_wait wait = {&f, loop_timer_open(f.context.loop, end_memory_wait, &wait)};
