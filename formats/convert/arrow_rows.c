@@ -41,6 +41,7 @@ struct arrow_rows {
 
     struct buf input;
     size_t input_at; /* of the next message */
+    bool has_stream; /* a schema has been read */
     struct arrow_reader reader;
     uint64_t row;                 /* the next one of the record batch */
     uint64_t first_row;           /* of the last batch of fields, likewise */
@@ -505,6 +506,12 @@ static int check_index(struct arrow_rows *a)
     return 0;
 }
 
+/* Connectors find out whether a label is in use by precommitting an empty load with it. */
+static bool may_be_label_probe(const struct load_options *options)
+{
+    return options->two_phase_commit && options->join == 0 && !options->commit_options.overwrite;
+}
+
 static int next_message(struct arrow_rows *a, bool final, bool *done)
 {
     struct slice input = slice_of(a->input.data + a->input_at, a->input.len - a->input_at);
@@ -515,6 +522,7 @@ static int next_message(struct arrow_rows *a, bool final, bool *done)
     a->row = 0;
     if (err == 0) {
         a->input_at += used;
+        a->has_stream = true;
         return starts_stream ? match_columns(a) : check_index(a);
     }
     if (err == TG_CORRUPT && starts_stream && input.data[0] != 0xFF) {
@@ -530,6 +538,11 @@ static int next_message(struct arrow_rows *a, bool final, bool *done)
     if (final && (input.len > 0 || a->reader.in_stream))
         return tg_fail(&a->reason, err,
                        "it is truncated, or lacks the end-of-stream marker; close the writer");
+    /* A retry sends no bytes if an earlier attempt has used up the client's generator or file. */
+    if (final && !a->has_stream && !may_be_label_probe(a->options))
+        return tg_fail(&a->reason, err,
+                       "it has no bytes, but even a stream without rows has a schema; if this is "
+                       "a retry, build the body again for each attempt");
     return 0;
 }
 

@@ -267,8 +267,29 @@ def test_conversion_filters_and_expressions(c):
     response = c.load_ok("t", body, {**headers, "max_filter_ratio": "0.8"})
     assert (response["NumberFilteredRows"], response["NumberUnselectedRows"]) == (3, 1)
     c.load_ok("t", stream({"k": [9]}), ARROW)
-    c.load_ok("t", b"", ARROW)
     assert c.scan("t") == [["2", "A", "1970-01-01 01:00:00", "7"], ["9", "\\N", "\\N", "7"]]
+
+
+def test_zero_bytes_are_no_stream(c):
+    """That is what a retry sends after its first attempt has used up a generator."""
+    c.create_table("t", "k INT")
+    c.load_ok("t", stream({"k": [1]}), ARROW)
+    overwrite, two_phase = {"overwrite": "true"}, {"two_phase_commit": "true"}
+    gz = {"compress_type": "gz"}
+    for body, headers in (b"", {}), ([], {}), (b"", gz), (gzip.compress(b""), gz):
+        for mode in {}, overwrite, overwrite | two_phase:
+            tide.assert_load_failed(c.load("t", body, ARROW | headers | mode), "has no bytes")
+        c.commit(c.precommit("t", body, ARROW | headers))  # as a connector probes a label
+    response = tide.request(c.address(), "POST", "/api/d/t/_load", b"", ARROW | overwrite)
+    assert response.status // 100 == 4 and "has no bytes" in response.text()
+    txn = c.begin("several-loads-without-bytes")
+    tide.assert_load_failed(c.load("t", b"", ARROW | two_phase | {"txn_id": txn}), "has no bytes")
+    assert c.end_txn(txn, "commit")["status"] != "Success"
+    c.end_txn(txn, "abort")
+    assert c.scan("t") == [["1"]]
+
+    c.load_ok("t", stream({"k": pa.array([], pa.int32())}), ARROW | overwrite)
+    assert c.scan("t") == []
 
 
 def test_copied_values_equal_converted_ones(c):
