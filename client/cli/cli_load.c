@@ -347,6 +347,13 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
 {
     struct buf lines = BUF_INIT;
 
+    if (f->overwrite && f->where != NULL && f->partitions == NULL &&
+        find_header(&f->headers, "partitions") < 0)
+        return cli_usage_error(usage,
+                               "--where filters only the input, so --overwrite would also remove "
+                               "the table's rows that do not match; add --partitions '*' to "
+                               "replace only the partitions that get rows, or name the partitions "
+                               "to replace");
     cli_header(&lines, "columns", f->columns);
     cli_header(&lines, "where", f->where);
     cli_header(&lines, "partitions", f->partitions);
@@ -405,7 +412,8 @@ int cli_load(int argc, char **argv)
         {"columns", 0, CLI_TEXT, &f.columns, 0, "A,B,C=EXPR", "input fields and computed columns"},
         {"where", 0, CLI_TEXT, &f.where, 0, "CONDITION", "load only rows that match"},
         {"partitions", 0, CLI_TEXT, &f.partitions, 0, "P,Q", "load only into these partitions"},
-        {"overwrite", 0, CLI_BOOL, &f.overwrite, 0, NULL, "replace the table, or --partitions"},
+        {"overwrite", 0, CLI_BOOL, &f.overwrite, 0, NULL,
+         "replace the table, or --partitions; '*' means those that get rows"},
         CLI_CONDITION_TABLE(f.condition),
         {"parallel", 'j', CLI_UINT, &o->parallel, UPLOAD_THREADS_MAX, "N",
          "files sent at once (default 4)"},

@@ -9,6 +9,9 @@
 
 enum { OVERWRITE_PARTITIONS_BYTES_MAX = 32 * 1024 };
 
+/* In place of a list of names, an overwrite's partitions that get rows. As in Doris. */
+#define OVERWRITE_WRITTEN_PARTITIONS "*"
+
 /* The zero value always holds. */
 #define COMMIT_CONDITION_FIELDS(F)                                                             \
     F(UINT(version_t), version) /* must be the table's last committed version */               \
@@ -42,7 +45,9 @@ RECORD_DECLARE(revert_options, REVERT_OPTIONS_FIELDS);
     F(SINCE(3, UINT(version_t)), copy_after)                                                       \
     F(SINCE(3, UINT(version_t)), copy_end) /* 0 if the copy cannot catch up */                     \
     /* It joins the running load of a Routine Load, whose report commits both. */                  \
-    F(SINCE(3, BOOL), of_rejected)
+    F(SINCE(3, BOOL), of_rejected)                                                                 \
+    /* With `overwrite` and no `partitions`: it overwrites only the partitions that it writes. */  \
+    F(SINCE(4, BOOL), only_written)
 RECORD_DECLARE(commit_options, COMMIT_OPTIONS_FIELDS);
 
 static inline bool commit_condition_is_set(const struct commit_condition *condition)

@@ -102,7 +102,7 @@ paths:
         - {name: timezone, in: header, description: The zone of the table or the cluster by default, schema: {type: string}}
         - name: overwrite
           in: header
-          description: Replaces the table or the named partitions
+          description: Replaces the table or the named partitions; with the partitions `*`, those that get rows
           schema: {type: boolean}
         - name: partitions
           in: header

@@ -456,17 +456,11 @@ static int read_rules(const struct reader *r)
     return 0;
 }
 
-static int read_commit_options(const struct reader *r)
+/* Decides what an overwrite removes, and refuses headers that suggest something else. */
+static int read_overwrite(const struct reader *r)
 {
     struct load_options *o = r->options;
-    struct tg_errmsg reason;
 
-    if (commit_condition_parse(header(r, "if_version"), header(r, "if_unchanged_since"),
-                               &o->commit_options.condition, &reason) != 0)
-        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "%.400s", reason.text);
-    int err = read_flag(r, "overwrite", &o->commit_options.overwrite);
-    if (err != 0 || !o->commit_options.overwrite)
-        return err;
     if (o->partial || o->negative || o->delete_rows)
         return tg_fail(r->msg, TG_INVALID,
                        DORIS_INVALID
@@ -477,8 +471,33 @@ static int read_commit_options(const struct reader *r)
                        DORIS_INVALID
                        "header 'partition' is unknown; use 'partitions', or omit it to "
                        "overwrite the whole table");
+    /* In Delta and Iceberg, the condition of an overwrite selects the rows to replace. An empty
+     * `partitions` has its own error. */
+    if (o->where.root != NULL && r->lookup(r->ctx, "partitions") == NULL)
+        return tg_fail(r->msg, TG_INVALID,
+                       DORIS_INVALID
+                       "header 'where' filters only the input, so 'overwrite' would also remove "
+                       "the table's rows that do not match; add 'partitions: *' to replace only "
+                       "the partitions that get rows, or name the partitions to replace");
+    if (o->partitions != NULL && strcmp(o->partitions, OVERWRITE_WRITTEN_PARTITIONS) == 0) {
+        free(o->partitions);
+        o->partitions = NULL;
+        o->commit_options.only_written = true;
+    }
     o->commit_options.partitions = o->partitions;
     return 0;
+}
+
+static int read_commit_options(const struct reader *r)
+{
+    struct load_options *o = r->options;
+    struct tg_errmsg reason;
+
+    if (commit_condition_parse(header(r, "if_version"), header(r, "if_unchanged_since"),
+                               &o->commit_options.condition, &reason) != 0)
+        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "%.400s", reason.text);
+    int err = read_flag(r, "overwrite", &o->commit_options.overwrite);
+    return err != 0 || !o->commit_options.overwrite ? err : read_overwrite(r);
 }
 
 static int read_envelope(const struct reader *r)

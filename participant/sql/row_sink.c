@@ -134,6 +134,16 @@ static const char *flag(bool is_set)
     return is_set ? "true" : NULL;
 }
 
+static const char *partitions_header(const struct row_sink_options *o)
+{
+    if (o->overwrites_written)
+        return OVERWRITE_WRITTEN_PARTITIONS;
+    /* A partition that has this name must be quoted. */
+    if (o->partitions != NULL && strcmp(o->partitions, OVERWRITE_WRITTEN_PARTITIONS) == 0)
+        return "`" OVERWRITE_WRITTEN_PARTITIONS "`";
+    return o->partitions;
+}
+
 static const char *header(void *data, const char *name)
 {
     const struct row_sink *s = data;
@@ -145,7 +155,7 @@ static const char *header(void *data, const char *name)
                                       {"trim_double_quotes", "true"},
                                       {"strict_mode", flag(!o->lenient)},
                                       {"timezone", o->has_stored_keys ? NULL : s->ctx->zone.name},
-                                      {"partitions", o->partitions},
+                                      {"partitions", partitions_header(o)},
                                       {"overwrite", flag(o->overwrite)},
                                       {"partial_columns", flag(o->partial)},
                                       {"merge_type", o->deletes ? "DELETE" : NULL}};

@@ -19,6 +19,7 @@ struct row_sink_options {
     uint32_t column_count;   /* at least 1 */
     const char *partitions;  /* comma-separated; NULL for all */
     bool overwrite;          /* the commit removes the other rows of `partitions` */
+    bool overwrites_written; /* with `overwrite`: those of the partitions that get rows instead */
     bool partial;            /* other columns keep their values */
     bool deletes;            /* each row deletes its key */
     bool has_stored_keys;    /* as in a load_request */

@@ -51,9 +51,16 @@ static void parse_target(struct parser *p)
     if (insert->creates || !(take(p, "PARTITION") || take(p, "PARTITIONS")))
         return;
     const struct sql_lexer mark = *p->lexer;
-    if (take(p, "(") && sql_lexer_is(p->lexer, "*"))
-        sql_lexer_fail_at(p->lexer, TG_UNSUPPORTED,
-                          "PARTITION (*) is not supported; name the partitions");
+    if (take(p, "(") && sql_lexer_is(p->lexer, "*")) {
+        if (!insert->overwrite)
+            sql_lexer_fail_at(p->lexer, TG_UNSUPPORTED,
+                              "only INSERT OVERWRITE takes PARTITION (*); name the partitions, "
+                              "or omit the clause");
+        take(p, "*");
+        expect(p, ")");
+        insert->overwrites_written = true;
+        return;
+    }
     return_to(p->lexer, mark);
     insert->partitions = parse_partitions(p);
 }

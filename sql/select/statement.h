@@ -92,6 +92,7 @@ struct sql_insert_statement {
     struct sql_table_name target;
     const char *partitions; /* comma-separated; NULL for all */
     bool overwrite;
+    bool overwrites_written; /* PARTITION (*); `partitions` is then NULL */
     enum sql_insert_source source;
     enum sql_duplicates duplicates;
     struct sql_terms columns; /* empty for all; those of a file may be "@name" */

@@ -11,6 +11,7 @@ import tide
 from tide import assert_load_failed
 
 OVERWRITE = {"overwrite": "true"}
+WRITTEN = OVERWRITE | {"partitions": "*"}
 PRECOMMIT = {"two_phase_commit": "true"}
 # What Doris's connectors take for a repeated commit or abort.
 CONNECTOR_SUCCESS = re.compile(r"transaction \[\d+\] (is already|not found)")
@@ -112,6 +113,97 @@ def test_overwrite_with_other_loads(cluster):
     for _ in range(2):
         assert rows(c, table="u") == "a57 z17"
         tool(c, "compact", "-t", "u")
+
+
+def test_condition_does_not_limit_an_overwrite(cluster, tmp_path):
+    c = start(cluster)
+    load(c, "a1 b1")
+    where = {"where": "p = 'a'"}
+    assert_load_failed(c.load("t", body("a2 b2"), OVERWRITE | where), "add 'partitions: *'")
+    file = tmp_path / "rows.csv"
+    file.write_text("p,k\na,3\nb,3\n")
+    command = ("load", "-t", "t", file, "--overwrite")
+    assert "--partitions '*'" in tool(c, *command, "--where", "p = 'a'", status=2)
+    assert "'partitions: *'" in tool(c, *command, "-H", "where: p = 'a'", status=1)
+    assert rows(c) == "a1 b1"
+    load(c, "a2 b2", OVERWRITE | where | {"partitions": "pa1"})
+    assert rows(c) == "a2 b1"
+    tool(c, *command, "--where", "p = 'a'", "--partitions", "*")
+    assert rows(c) == "a3 b1"
+
+
+def test_overwrite_of_written_partitions(cluster):
+    c = start(cluster)
+    load(c, "a1 a2 a3 a4 b1", WRITTEN)  # creates them
+    load(c, "a5 c1", WRITTEN)  # one bucket of pa1 gets no row
+    load(c, "", WRITTEN)
+    assert_load_failed(c.load("t", body("a6"), {"partitions": "*"}), "Unknown partition")
+    overwrite = load(c, "b2", WRITTEN | PRECOMMIT)
+    load(c, "b3 c3")
+    for node in c.nodes():
+        node.stop()
+    c.start_stopped()
+    c.wait_ready()
+    c.commit(overwrite)
+    versions = ["a1 a2 a3 a4 b1", "a5 b1 c1", "a5 b1 c1", "a5 b1 b3 c1 c3", "a5 b2 c1 c3"]
+    for _ in range(2):
+        assert [rows(c, f"&version={v + 1}") for v in range(len(versions))] == versions
+        tool(c, "compact", "-t", "t")
+    for mode in "log", "cdc":
+        assert [changes(c, mode, v) for v in (2, 3)] == ["+a5 +c1 -a1 -a2 -a3 -a4", ""]
+    shown = tool(c, "show", "-t", "t", 2)
+    assert "pa1 | replaced" in shown and "pb1" not in shown
+    assert "restore" in tool(c, "revert", "-t", "t", "--version", 5, status=1)
+
+    since = WRITTEN | {"if_unchanged_since": "4"}
+    assert_load_failed(c.load("t", body("b4"), since), "version 5 changed partition 'pb1'")
+    load(c, "a6", since)
+    tool(c, "recluster", "-t", "t", "--partition", "pa1", "--buckets", 5)
+    tide.wait_until("it is rebucketed", lambda: c.status("/api/d/t/_timeline")["version"] == 7)
+    load(c, "a7", WRITTEN)
+    assert rows(c) == "a7 b2 c1 c3"
+
+
+def test_overwrite_of_written_partitions_with_other_loads(cluster):
+    c = start(cluster)
+    load(c, "a1 b1 c1 d1 e1")
+    load(c, "a1 b1", table="u")
+    txn, join = begin(c, "several")
+    load(c, "a2", join | WRITTEN)
+    load(c, "a3 b3", join | WRITTEN)
+    load(c, "c2", join)
+    load(c, "", join | OVERWRITE | {"partitions": "pd1"})
+    load(c, "", join | WRITTEN, "u")
+    c.commit(txn)
+    assert (rows(c), rows(c, table="u")) == ("a2 a3 b3 c1 c2 e1", "a17 b17")
+
+    load(c, "c1", WRITTEN, "u")  # a table without partitions has one
+    for _ in range(2):
+        assert (rows(c, "&version=2", "u"), rows(c, table="u")) == ("a17 b17", "c17")
+        tool(c, "compact", "-t", "u")
+    feed = tool(c, "changes", "-t", "u", "--mode", "cdc", "--after", 2, "--until", 3)
+    found = sorted((row["p"], row["_op"]) for row in map(json.loads, feed.splitlines()))
+    assert found == [("a", "delete"), ("b", "delete"), ("c", "insert")]
+
+
+@pytest.mark.long
+def test_overwrite_writes_more_partitions_than_it_could_name(cluster):
+    c = start(cluster)
+    names = [f"{n:03}{'x' * 45}" for n in range(700)]
+    load(c, "a1 " + " ".join(f"{name}1" for name in names))
+    load(c, " ".join(f"{name}2" for name in names), WRITTEN)
+    assert rows(c).split() == [f"{name}2" for name in names] + ["a1"]
+
+
+def test_overwrite_of_written_partitions_needs_its_level(cluster):
+    c = start(cluster, coordinator=["hold_feature_level=true"])
+    load(c, "a1 b1")
+    txn, join = begin(c, "several")
+    for headers in {}, join:
+        assert_load_failed(c.load("t", body("a2"), WRITTEN | headers), "needs feature level 4")
+    statement = "INSERT OVERWRITE TABLE d.t PARTITION (*) VALUES ('a', 2)"
+    assert "needs feature level 4" in str(c.sql(statement, fails=True))
+    assert rows(c) == "a1 b1"
 
 
 def test_column_added_under_an_overwrite(cluster):

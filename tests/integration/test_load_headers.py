@@ -208,7 +208,7 @@ def test_result_depends_only_on_the_rows(cluster, model):
         }
         for _ in range(150)
     ]
-    common = {"columns": "k,n,s,d,k=k+1", "where": "n > 0", "overwrite": "true"}
+    common = {"columns": "k,n,s,d,k=k+1", "where": "n > 0", "overwrite": "true", "partitions": "*"}
     common |= {"strict_mode": "true", "max_filter_ratio": "1"}
     valid = [row for row in rows if row["n"] != "bad"]
     selected = [row | {"k": row["k"] + 1} for row in valid if row["n"] > 0]

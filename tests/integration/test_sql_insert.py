@@ -132,7 +132,7 @@ def test_overwrite(db):
     run(db, "INSERT INTO t VALUES (1, 1), (11, 1)")
     run(db, "INSERT OVERWRITE TABLE t PARTITION (p) VALUES (2, 2)")
     assert error(db, "INSERT OVERWRITE TABLE t PARTITION (p) VALUES (12, 2)") == 1366
-    assert error(db, "INSERT OVERWRITE TABLE t PARTITION (*) VALUES (12, 2)") == 1235
+    assert error(db, "INSERT INTO t PARTITION (*) VALUES (12, 2)") == 1235
     run(db, "CREATE VIEW doubled AS SELECT k, 2 * v FROM t")
     run(
         db,
@@ -143,6 +143,26 @@ def test_overwrite(db):
     assert rows(db) == [(2, 4)]
     run(db, "INSERT OVERWRITE TABLE t SELECT * FROM t LIMIT 0")
     assert rows(db) == []
+
+
+def test_overwrite_of_written_partitions(db):
+    run(
+        db,
+        "CREATE TABLE t (k INT NOT NULL, v INT) DUPLICATE KEY(k) AUTO PARTITION BY LIST(k) "
+        "(PARTITION `*` VALUES IN (9)) DISTRIBUTED BY HASH(v) BUCKETS 4",
+        "INSERT INTO t VALUES (1, 1), (1, 2), (1, 3), (2, 1), (9, 1)",
+        "INSERT OVERWRITE TABLE t PARTITION (*) VALUES (1, 4), (3, 4)",
+        "INSERT OVERWRITE TABLE t PARTITION (*) SELECT * FROM t WHERE false",
+        "INSERT OVERWRITE TABLE t PARTITION (*) SELECT k, v + 1 FROM t WHERE k = 3",
+    )
+    assert rows(db) == [(1, 4), (2, 1), (3, 5), (9, 1)]
+    # A later INSERT of the transaction replaces nothing.
+    run(db, "BEGIN", "INSERT OVERWRITE TABLE t PARTITION (*) VALUES (1, 6)")
+    run(db, "INSERT INTO t VALUES (2, 6)", "COMMIT")
+    # In quotes, it is a name.
+    assert error(db, "INSERT OVERWRITE TABLE t PARTITION (`*`) VALUES (1, 7)") == 1366
+    run(db, "DELETE FROM t WHERE k = 9")
+    assert rows(db) == [(1, 6), (2, 1), (2, 6), (3, 5)]
 
 
 def test_overwrite_from_itself_keeps_concurrent_rows(c, db):

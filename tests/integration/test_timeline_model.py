@@ -349,6 +349,9 @@ class History(Model):
             for k, x, op in rows
             if k < 4
         ]
+        if overwrite:  # that of a whole table takes no condition
+            del headers["where"]
+            rows = [row for row in rows if row[0] < 4]
         body = "".join(f"{k}\t{x}\t{op}\n" for k, x, op in rows)
         return Load(headers["label"], changes), body, headers
 

@@ -223,9 +223,21 @@ static uint32_t merge_writes(const struct table *table, struct tablet_writes *li
     return merged;
 }
 
+/* Sets the flag of each partition in which the load has rows. `flags` is parallel to the table's list. */
+static void select_written(const struct state *state, const struct table *table,
+                           const struct txn_load *load, bool *flags)
+{
+    for (uint32_t i = 0; i < load->tablet_count; i++) {
+        const struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[i].tablet);
+
+        TG_CHECK(tablet != NULL && tablet->table == table);
+        flags[tablet_partition(tablet) - table->partitions.list] = true;
+    }
+}
+
 /* Lists the tablets that the transaction overwrites. Emptying one needs no rowset on any replica. */
-static uint32_t list_overwritten(const struct txn *txn, const struct table *table,
-                                 struct tablet_writes **list)
+static uint32_t list_overwritten(const struct state *state, const struct txn *txn,
+                                 const struct table *table, struct tablet_writes **list)
 {
     bool named[PARTITIONS_MAX] = {0};
     struct partition_names names = {.map = &table->partitions};
@@ -239,6 +251,9 @@ static uint32_t list_overwritten(const struct txn *txn, const struct table *tabl
         /* The load checked the names. A partition that was dropped since has no rows to replace. */
         if (given != NULL)
             (void)partition_names_select(&names, given, named, NULL);
+        if (load->table == table->id && load->commit_options.overwrite &&
+            load->commit_options.only_written)
+            select_written(state, table, load, named);
     }
     *list = tg_must_calloc(table->tablet_count, sizeof **list);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
@@ -259,7 +274,7 @@ uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
 {
     bool overwrites = txn_overwrites(txn, table->id) != OVERWRITE_NONE;
     *written = NULL;
-    uint32_t count = overwrites ? list_overwritten(txn, table, written) : 0;
+    uint32_t count = overwrites ? list_overwritten(state, txn, table, written) : 0;
     size_t total = count;
     for (uint32_t i = 0; i < txn->load_count; i++)
         total += txn->loads[i].table == table->id ? txn->loads[i].tablet_count : 0;

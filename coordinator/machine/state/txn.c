@@ -125,9 +125,10 @@ enum overwrite txn_overwrites(const struct txn *txn, table_id table)
     enum overwrite extent = OVERWRITE_NONE;
     for (uint32_t i = 0; i < txn->load_count && extent != OVERWRITE_TABLE; i++) {
         const struct txn_load *load = &txn->loads[i];
-        if (load->table == table && load->commit_options.overwrite)
-            extent =
-                load->commit_options.partitions != NULL ? OVERWRITE_PARTITIONS : OVERWRITE_TABLE;
+        const struct commit_options *options = &load->commit_options;
+        if (load->table == table && options->overwrite)
+            extent = options->partitions != NULL || options->only_written ? OVERWRITE_PARTITIONS
+                                                                          : OVERWRITE_TABLE;
     }
     return extent;
 }
