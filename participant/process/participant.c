@@ -283,7 +283,7 @@ static void refresh_compaction_metrics(struct participant *p)
     metrics_set_counter("tidegate_store_intent_syncs_total",
                         "writes of small seals to the intent log; each took one disk sync",
                         store_intent_syncs(p->core.store));
-    metrics_set_gauge("tidegate_store_free_bytes", "free pages inside the store's files",
+    metrics_set_gauge("tidegate_store_free_bytes", "free pages inside the store's block files",
                       atomic_load(&p->core.heartbeat.reusable_bytes));
     metrics_set_gauge("tidegate_store_map_used_percent",
                       "share of meta_map_bytes or blocks_map_bytes that the fullest file uses",

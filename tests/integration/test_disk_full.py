@@ -150,6 +150,76 @@ def test_clean_recovers_full_disk(cluster, key_model, buckets):
         assert "".join(f"{k},{v}\n" for k, v in rows).encode() == stored
 
 
+def fill_with_small_loads(c, table, until):
+    """Loads rowsets that are small enough for the file `meta`."""
+    c.create_table(table, "k INT, v STRING", "UNIQUE", buckets=32)
+    for load in itertools.count():
+        if until():
+            return
+        keys = range(320 * load, 320 * (load + 1))
+        c.load_ok(
+            table, b"".join(b"%d\t%s\n" % (k, base64.b64encode(os.urandom(600))) for k in keys)
+        )
+
+
+def meta_bytes(node):
+    return os.stat(os.path.join(node.data, "meta", "data.mdb")).st_blocks * 512
+
+
+@pytest.mark.long
+def test_large_loads_get_the_space_of_small_ones(cluster):
+    c = cluster(1, 1, participant=["heartbeat_ms=50", "compaction_flush_rowsets=0"])
+    node = c.participants[0]
+    move_to_small_disk(node)
+    c.sql("CREATE DATABASE d")
+    c.create_table("big", "k INT, v STRING")
+    at_first = free_bytes(node)
+    fill_with_small_loads(c, "small", lambda: meta_bytes(node) > 35 * MIB)
+    purge(c, "small")
+    wait_until("the space is returned", lambda: free_bytes(node) > at_first - 21 * MIB)
+    for loads in itertools.count():
+        if (response := load_random(c, "big", f"big{loads}"))["Status"] != "Success":
+            break
+    assert is_full(response) and loads >= 10, (loads, response)
+
+    def status_agrees():
+        """Failed loads leave space that smaller ones can use."""
+        response = c.load("big", b"1\t" + base64.b64encode(os.urandom(150_000)))
+        return is_full(response) and "disk_full" in str(c.status("/api/status")["problems"])
+
+    wait_until("loads fail, and the status says why", status_agrees)
+
+
+@pytest.mark.long
+def test_full_disk_with_holes_in_meta(cluster):
+    """Binds and deletes must write into holes, although another program has taken their space."""
+    c = cluster(1, 1, participant=["heartbeat_ms=50", "compaction_flush_rowsets=0"])
+    node = c.participants[0]
+    disk = move_to_small_disk(node)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    fill_with_small_loads(c, "second", lambda: meta_bytes(node) > 10 * MIB)
+    fill_with_small_loads(c, "first", lambda: meta_bytes(node) > 35 * MIB)
+    precommitted = [c.precommit("t", f"{k}\n") for k in range(50)]
+    purge(c, "first")
+    wait_until("the file has holes", lambda: meta_bytes(node) < 32 * MIB)
+
+    def wait_while_filling(what, condition):
+        wait_until(what, lambda: disk.fill() or condition())
+
+    wait_while_filling("the first table is deleted", lambda: meta_bytes(node) < 17 * MIB)
+    for txn in precommitted:
+        disk.fill()
+        c.commit(txn)
+        c.wait_published()
+    assert c.leader().metric("tidegate_replicas_behind") == 0
+    purge(c, "second")
+    wait_while_filling("both are deleted", lambda: node.tablets()[0].count("digest") == 1)
+    node.kill()
+    node.start()
+    assert len(c.scan("t")) == len(precommitted)
+
+
 def test_one_disk_full(cluster):
     """Two replicas of three take the loads; the third is repaired once it has space."""
     c = cluster(1, 3)

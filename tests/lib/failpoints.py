@@ -33,7 +33,16 @@ EXPORT_POINTS = [
     f"export.{step}" for step in ("loaded", "written", "committed", "confirmed", "hinted")
 ]
 # Points at which tests only hold a thread; see Node.hold in tide.py.
-HOLD_POINTS = ["clone.staged_before_copy", "clone.staged_after_copy", "recv.buffer_charged"]
+HOLD_POINTS = [
+    "clone.staged_before_copy",
+    "clone.staged_after_copy",
+    "recv.buffer_charged",
+    "clone.before_read",
+    "compact.before_flush",
+    "gc.tablet_extents_deleted",
+    "read.state_taken",
+    "scrub.before_verify",
+]
 # Actions that may only delay or fail a request: (name, action, node).
 NONFATAL = [
     ("part.rowset_written_before_fsync", "error", "participant"),

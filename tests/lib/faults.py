@@ -125,7 +125,7 @@ class LoopDisk:
         with open(self.filler, "ab", buffering=0) as file:
             for size in (1 << 20, 4096, 1):
                 with contextlib.suppress(OSError):
-                    while True:
+                    for _ in range(8192):  # or it takes what a node frees meanwhile byte by byte
                         file.write(b"x" * size)
 
     def free(self):

@@ -33,6 +33,7 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "participant/storage/compact/compaction.h"
 #include "participant/storage/compact/compactor_internal.h"
@@ -185,7 +186,8 @@ static void record_result(struct compactor *c, struct tablet_work *tablet, enum 
 
     if (!in_backoff(c, tablet, kind))
         tablet->backoff_ms[kind] = 0;
-    if (err == 0 || err == TG_STALE || waiting || err == TG_CANCELED)
+    if (err == 0 || err == TG_STALE || waiting || err == TG_CANCELED ||
+        tablet_set_was_dropped(c->options.tablets, &work->state))
         return;
     c->stats.failures++;
     tablet->backoff_ms[kind] = MIN(backoff, RETRY_MAX_MS);
@@ -277,6 +279,7 @@ static bool flush_tablets(struct compactor *c, const struct tablet_work *list)
         tablet_set_note_tail_read(c->options.tablets, list->id, false);
         *work = begin_work(c, list->id);
         work->batch = batch;
+        FAILPOINT("compact.before_flush");
         compaction_prepare_flush(work);
         bytes += work->written_bytes;
         if (++prepared < TABLET_COMMITS_MAX && bytes < RUN_WRITE_BYTES)

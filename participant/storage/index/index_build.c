@@ -248,6 +248,8 @@ int index_build_tablet(struct index_build *build, tablet_id tablet, const struct
     }
     if (err == 0 && (err = pass.err) == 0)
         *layout = current;
+    if (err != 0 && tablet_set_was_dropped(build->tablets, &state))
+        err = TG_CANCELED;
     tablet_state_close(&state);
     buf_close(&pass.wanted);
     buf_close(&ids);

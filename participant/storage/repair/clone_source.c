@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/failpoint.h"
 #include "common/base/knob.h"
 #include "common/base/thread_pool.h"
 #include "common/rpc/rpc.h"
@@ -379,8 +380,10 @@ static int serve(struct request *r)
     case MSG_CLONE_LISTS:
         return serve_lists(r);
     case MSG_CLONE_ROWSETS:
+        FAILPOINT("clone.before_read");
         return serve_rowsets(r);
     case MSG_CLONE_READ:
+        FAILPOINT("clone.before_read");
         return serve_read(r);
     case MSG_CLONE_SNAPSHOT:
         return serve_snapshot(r);
@@ -415,6 +418,8 @@ static void handle_request(void *data)
     acquire_lease(r);
     tablet_set_state(r->source->tablets, r->ref.tablet, &r->state);
     int err = atomic_load(&r->source->closing) ? TG_CLOSED : serve(r);
+    if (err == TG_CORRUPT && tablet_set_was_dropped(r->source->tablets, &r->state))
+        err = TG_NOT_FOUND;
     tablet_state_close(&r->state);
     release_lease(r);
     if (err == TG_CORRUPT || (r->type == MSG_CLONE_LIST && r->list.suspect))

@@ -448,9 +448,8 @@ static int finish_old_drop(struct clone_tablet *clone, struct tg_errmsg *msg)
     bool unfinished;
     int err = rowset_drop_tablet_unfinished(clone->store, clone->request.tablet, &unfinished);
 
-    if (err == 0 && unfinished &&
-        (err = rowset_drop_tablet(clone->store, clone->request.tablet)) == 0)
-        tablet_set_remove(clone->tablets, clone->request.tablet);
+    if (err == 0 && unfinished)
+        err = tablet_set_drop(clone->tablets, clone->request.tablet);
     return err == 0
                ? 0
                : tg_fail(msg, err, "could not drop the tablet's old data: %s", tg_strerror(err));

@@ -494,7 +494,7 @@ static bool check_suspect(struct cloner *cloner, tablet_id tablet)
     int err = tablet_verify(&verifier, tablet, 0, UINT64_MAX, &corrupt, &clone.damage);
     if (corrupt != 0) /* a clone may have replaced the data meanwhile */
         err = tablet_verify(&verifier, tablet, corrupt, UINT64_MAX, &corrupt, &clone.damage);
-    if (err != 0)
+    if (err != 0 && err != TG_CANCELED)
         log_warn("clone", "verify_failed tablet=%lu error=%s", tablet, tg_err_name(err));
     if (corrupt == 0)
         return true;

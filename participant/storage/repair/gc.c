@@ -33,7 +33,7 @@ struct gc {
 
 static void do_drop(struct gc *gc, const struct drop *drop)
 {
-    int err = drop->tablet ? rowset_drop_tablet(gc->store, drop->id)
+    int err = drop->tablet ? tablet_set_drop(gc->tablets, drop->id)
                            : rowset_drop_txn(gc->store, drop->id);
 
     if (err != 0) {
@@ -42,8 +42,6 @@ static void do_drop(struct gc *gc, const struct drop *drop)
                  tg_err_name(err));
         return;
     }
-    if (drop->tablet)
-        tablet_set_remove(gc->tablets, drop->id);
     log_debug("gc", "dropped %s=%lu", drop->tablet ? "tablet" : "txn", drop->id);
     atomic_fetch_add(&gc->dropped, 1);
 }

@@ -2,6 +2,7 @@
 /* Works on one tablet_state, so data that is compacted or expires meanwhile is not taken for corrupt. */
 #include "participant/storage/repair/tablet_verify.h"
 
+#include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "participant/storage/store/rowset_reader.h"
 #include "participant/storage/store/version_store.h"
@@ -141,6 +142,11 @@ static int check_manifest(struct check *c)
     return err == TG_STALE || err == TG_BEHIND ? 0 : err;
 }
 
+static void clear_damage(struct clone_damage *damage)
+{
+    damage->last = damage->changes = damage->bulk = damage->bulk_last = 0;
+}
+
 int tablet_verify(struct verifier *verifier, tablet_id tablet, version_t from, version_t until,
                   version_t *corrupt, struct clone_damage *damage)
 {
@@ -149,7 +155,9 @@ int tablet_verify(struct verifier *verifier, tablet_id tablet, version_t from, v
     int err = version_store_check(verifier->store, tablet, &first_missing);
 
     tablet_set_state(verifier->tablets, tablet, &c.state);
-    damage->last = damage->changes = damage->bulk = damage->bulk_last = 0;
+    if (version_map_last(&c.state.map) > 0)
+        FAILPOINT("scrub.before_verify");
+    clear_damage(damage);
     damage->intact = tablet_lacks_runs(&c.state) ? 0 : version_map_last(&c.state.map);
     if (first_missing != 0)
         note_entries(&c, first_missing, UINT64_MAX);
@@ -159,6 +167,11 @@ int tablet_verify(struct verifier *verifier, tablet_id tablet, version_t from, v
         err = check_changelog(&c, from > 0 ? from - 1 : 0);
     if (err == 0)
         err = check_runs(&c, from);
+    if (c.state.readers != NULL && tablet_set_was_dropped(verifier->tablets, &c.state)) {
+        clear_damage(damage);
+        c.corrupt = 0;
+        err = TG_CANCELED;
+    }
     *corrupt = c.corrupt;
     if (c.corrupt == 0)
         damage->intact = 0;

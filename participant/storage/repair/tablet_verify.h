@@ -26,7 +26,8 @@ static inline bool tablet_lacks_runs(const struct tablet_state *state)
 
 /* Checks the records, and the changelog, bulk versions and runs of versions [from, until]. Sets *corrupt to
  * the first version that needs a repair, or 0. Rewrites a corrupt manifest from memory, and discards corrupt
- * runs that the changelog can replace. Sets the versions in `damage`, but not its keys. */
+ * runs that the changelog can replace. Sets the versions in `damage`, but not its keys. If the
+ * tablet is dropped meanwhile, returns TG_CANCELED and reports no damage. */
 int tablet_verify(struct verifier *verifier, tablet_id tablet, version_t from, version_t until,
                   version_t *corrupt, struct clone_damage *damage);
 

@@ -24,7 +24,8 @@ enum {
     FATAL_EXIT_CODE = 70,   /* EX_SOFTWARE */
     BLOCK_UNIT_BYTES = 512, /* the unit of st_blocks */
     HEADER_PAGES = 2,
-    /* Shorter ranges of free pages stay on disk: they are mostly B-tree pages, which deletions need. */
+    /* Shorter ranges of free pages stay on disk: they are mostly B-tree pages, which deletions need.
+     * With has_small_values they are most of the free space, so they become holes too. */
     HOLE_PAGES_MIN = 4,
     CORE_DATABASES = 2 /* the free list, and the list of named databases */
 };
@@ -465,6 +466,12 @@ int lmdb_env_pages(struct lmdb_env *env, bool count_free, struct lmdb_pages *pag
     return 0;
 }
 
+uint64_t lmdb_env_surplus_bytes(const struct lmdb_env *env, const struct lmdb_pages *pages)
+{
+    const uint64_t on_disk = (pages->usable - pages->holes) * env->page_bytes;
+    return on_disk - MIN(on_disk, env->kept_bytes);
+}
+
 struct punch {
     struct lmdb_env *env;
     uint64_t wanted_bytes;
@@ -496,6 +503,7 @@ static bool is_finished(const struct punch *punch)
 /* Returns whether to continue with the next record. */
 static bool punch_record(struct punch *punch, const struct free_list *list)
 {
+    const size_t length_min = punch->env->has_small_values ? 1 : HOLE_PAGES_MIN;
     struct punch_position *at = &punch->env->punched;
     if (at->freed_by != list->freed_by)
         *at = (struct punch_position){list->freed_by, 0,
@@ -505,7 +513,7 @@ static bool punch_record(struct punch *punch, const struct free_list *list)
         const size_t length = free_range_length(
             list, at->index, punch->wanted_bytes / punch->env->page_bytes + HOLE_PAGES_MIN);
         const size_t first = free_page_at(list, at->index + length - 1);
-        if (length >= HOLE_PAGES_MIN && first >= HEADER_PAGES && !punch_range(punch, first, length))
+        if (length >= length_min && first >= HEADER_PAGES && !punch_range(punch, first, length))
             return false;
         at->index += length;
         punch->work += length;

@@ -35,8 +35,10 @@ struct lmdb_env {
     int lock_fd; /* lock.mdb, or -1; valid while `env` is set */
     uint64_t map_bytes;
     uint32_t page_bytes;
-    uint32_t extent_pages;         /* set by the owner if values have a fixed size; else 0 */
-    bool is_sparse;                /* set by the owner if it may call lmdb_env_punch_holes */
+    uint32_t extent_pages; /* set by the owner if values have a fixed size; else 0 */
+    bool is_sparse;        /* set by the owner if it may call lmdb_env_punch_holes */
+    bool has_small_values; /* set by the owner if values may take a page or less */
+    uint64_t kept_bytes;   /* set by the owner: free pages that only essential work may give up */
     struct punch_position punched; /* writer thread only */
     /* Where the writer reports its commits; set by the owner. May be NULL. */
     struct sync_watch *syncs;
@@ -73,6 +75,8 @@ static inline uint64_t lmdb_pages_on_disk(const struct lmdb_pages *pages)
 {
     return pages->usable + pages->fresh - pages->holes;
 }
+/* The bytes of usable pages on disk beyond env->kept_bytes. */
+uint64_t lmdb_env_surplus_bytes(const struct lmdb_env *env, const struct lmdb_pages *pages);
 /* Counts pages. Without count_free, only `map` and `last` are set. All databases must be open. Of
  * the free list, it reads only the records of fresh and pinned pages. */
 int lmdb_env_pages(struct lmdb_env *env, bool count_free, struct lmdb_pages *pages);

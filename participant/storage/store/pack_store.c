@@ -122,8 +122,9 @@ int pack_get(struct store *store, struct lmdb_txn *txn, tablet_id tablet, versio
     if (err == 0 && (pack->prev > after || pack->trimmed != 0 || pack_last(pack) <= after))
         err = TG_CORRUPT;
     if (err == TG_CORRUPT) {
-        log_error("store", "corrupt pack tablet=%lu after=%lu last=%lu", tablet, after,
-                  *corrupt_last);
+        if (!store_tablet_is_dropping(store, txn, tablet))
+            log_error("store", "corrupt pack tablet=%lu after=%lu last=%lu", tablet, after,
+                      *corrupt_last);
         pack_close(pack);
     }
     return err;

@@ -492,6 +492,7 @@ static int drop_rowsets(struct tablet_drop *self)
         for (uint32_t i = 0; i < drop->count; i++)
             rowset_cache_remove(store->cache, drop->victims[i].tablet, drop->victims[i].rowset);
         err = drop_extents(store, drop->victims, drop->count);
+        FAILPOINT("gc.tablet_extents_deleted");
         if (err == 0)
             err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_drop_rowsets,
                                    drop);
@@ -503,10 +504,18 @@ static int drop_rowsets(struct tablet_drop *self)
 
 int rowset_drop_tablet(struct store *store, tablet_id tablet)
 {
+    return rowset_drop_tablet_notify(store, tablet, NULL, NULL);
+}
+
+int rowset_drop_tablet_notify(struct store *store, tablet_id tablet,
+                              void (*begun)(void *data, tablet_id tablet), void *data)
+{
     struct tablet_drop self = {.drop = tg_must_calloc(1, sizeof(struct drop)), .tablet = tablet};
     self.drop->store = store;
     store_lock_drops(store);
     int err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_mark_tablet, &self);
+    if (err == 0 && begun != NULL)
+        begun(data, tablet);
     shared_evict(store, &self.drop->shared);
     if (err == 0)
         err = drop_rowsets(&self);
@@ -526,18 +535,11 @@ int rowset_drop_tablet(struct store *store, tablet_id tablet)
 int rowset_drop_tablet_unfinished(struct store *store, tablet_id tablet, bool *unfinished)
 {
     struct lmdb_txn txn;
-    struct store_key key;
-    struct slice bytes;
-    struct tablet_value value;
     *unfinished = false;
     int err = lmdb_txn_read(&store->meta, &txn);
     if (err != 0)
         return err;
-    store_key_tablet(&key, tablet);
-    /* The next bind rewrites a corrupt record. */
-    *unfinished = lmdb_txn_get(&txn, store->db_tablet, store_key_slice(&key), &bytes) &&
-                  tablet_value_decode(store_key_slice(&key), bytes, &value) == 0 &&
-                  value.state == TABLET_DROPPING;
+    *unfinished = store_tablet_is_dropping(store, &txn, tablet);
     lmdb_txn_abort(&txn);
     return txn.err;
 }

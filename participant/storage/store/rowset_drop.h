@@ -24,6 +24,10 @@ int rowset_drop_extents(struct store *store, tablet_id tablet, rowset_id rowset,
 
 /* Drops a tablet's changelog and sealed rowsets. */
 int rowset_drop_tablet(struct store *store, tablet_id tablet);
+/* The same, but calls `begun` once the drop can no longer be undone, and before it deletes bound data.
+ * `begun` runs on the calling thread, and must not use the store. */
+int rowset_drop_tablet_notify(struct store *store, tablet_id tablet,
+                              void (*begun)(void *data, tablet_id tablet), void *data);
 /* Whether rowset_drop_tablet was interrupted. No version can be bound until it is repeated. */
 int rowset_drop_tablet_unfinished(struct store *store, tablet_id tablet, bool *unfinished);
 

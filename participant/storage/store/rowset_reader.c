@@ -369,8 +369,17 @@ static bool find_extent(struct rowset_reader *reader, struct lmdb_txn *txn, MDB_
 /* An extent is missing: returns TG_NOT_FOUND if the rowset was dropped, otherwise TG_CORRUPT. */
 static int missing_extent_error(struct rowset_reader *reader, uint64_t offset)
 {
+    struct lmdb_txn txn;
+    int err = lmdb_txn_read(&reader->store->meta, &txn);
+    if (err != 0)
+        return err;
+    /* The drop of a tablet deletes a rowset's extents before its metadata. */
+    const bool is_dropping = store_tablet_is_dropping(reader->store, &txn, reader->meta->tablet);
+    lmdb_txn_abort(&txn);
+    if (is_dropping)
+        return TG_NOT_FOUND;
     struct rowset_cached *again = rowset_cached_new();
-    int err = load(reader->store, reader->meta->tablet, reader->meta->rowset, again);
+    err = load(reader->store, reader->meta->tablet, reader->meta->rowset, again);
     rowset_cached_release(again);
     if (err != 0)
         return err;

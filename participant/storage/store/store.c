@@ -418,6 +418,9 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
     store->meta.disk = store->disk;
     store->meta.syncs = &store->syncs;
     store->meta.sync_slot = SYNC_SLOT_META;
+    store->meta.is_sparse = true;
+    store->meta.has_small_values = true;
+    store->meta.kept_bytes = META_KEPT_BYTES;
     store->meta.page_cache = store->options.page_cache;
     for (int i = 0; i < BLOCK_CLASSES; i++) {
         store->blocks[i].disk = store->disk;

@@ -111,7 +111,7 @@ int store_save_scrub_position(struct store *store, tablet_id tablet);
 /* Free and total bytes of the store's file system. */
 int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes);
 
-/* Has the writer of each block environment return its free pages to the file system, if they exceed
+/* Has the writer of each environment return its free pages to the file system, if they exceed
  * a slack. Does not wait for the writers. Call it periodically. */
 void store_return_space(struct store *store);
 
@@ -120,7 +120,7 @@ struct store_usage {
     uint64_t meta_bytes;
     uint64_t blocks_64k_bytes;
     uint64_t blocks_256k_bytes;
-    uint64_t reusable_bytes;   /* free pages that occupy disk space inside the files */
+    uint64_t reusable_bytes;   /* free pages that occupy disk space inside the block files */
     uint64_t map_used_percent; /* of the environment that is closest to its maximum size */
 };
 /* Blocks. After an error, `usage` covers only some of the environments. */

@@ -9,6 +9,7 @@
 #include "common/base/sync_watch.h"
 #include "participant/storage/store/shared_store.h"
 #include "participant/storage/store/store.h"
+#include "participant/storage/store/store_keys.h"
 #include "participant/storage/store/store_writer.h"
 
 struct intent_log;
@@ -20,8 +21,11 @@ enum block_class { BLOCKS_64K = 0, BLOCKS_256K = 1, BLOCK_CLASSES = 2 };
 /* Slots of store.syncs, after those of the block classes. */
 enum { SYNC_SLOT_META = BLOCK_CLASSES, SYNC_SLOT_INTENTS };
 enum { PACK_LOCKS = 61 };
+enum {
+    META_KEPT_BYTES = 4 << 20 /* for binds and deletes on a full disk; see lmdb_env.kept_bytes */
+};
 
-/* Returns a block environment's free pages to the file system; see store_space.c. */
+/* Returns an environment's free pages to the file system; see store_space.c. */
 struct space_return {
     struct store_work work; /* must be first */
     struct lmdb_env *env;
@@ -71,7 +75,7 @@ struct store {
     /* Only for the meta writer; see shared_seal_apply. */
     struct shared_cursor seal_cursor;
     size_t seal_cursor_txn;
-    struct space_return returns[BLOCK_CLASSES];
+    struct space_return meta_return, block_returns[BLOCK_CLASSES];
     struct open_table *open;                /* rowsets being written: rowset_open.h */
     struct rowset_cache *samples;           /* index_sample.h */
     struct rowset_cache *cache;             /* rowset_cache.h */
@@ -94,6 +98,21 @@ void store_choose_maps(struct store *store, const char *const files[1 + BLOCK_CL
 /* The tablet's highest version that has a record, even a corrupt one, or is in the checkpoint; 0 if
  * none. */
 version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, tablet_id tablet);
+
+/* Whether rowset_drop_tablet has begun and not finished, so that any of the tablet's data may be
+ * missing. False if the tablet's record is corrupt, because the next bind rewrites that. */
+static inline bool store_tablet_is_dropping(struct store *store, struct lmdb_txn *txn,
+                                            tablet_id tablet)
+{
+    struct store_key key;
+    struct slice bytes;
+    struct tablet_value value;
+
+    store_key_tablet(&key, tablet);
+    return lmdb_txn_get(txn, store->db_tablet, store_key_slice(&key), &bytes) &&
+           tablet_value_decode(store_key_slice(&key), bytes, &value) == 0 &&
+           value.state == TABLET_DROPPING;
+}
 
 /* A frame in chunks of one page, under keys of the form of store_key_pack (pack_store.c).
  * chunks_put and chunks_delete return the stored size. */

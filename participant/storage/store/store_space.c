@@ -23,7 +23,9 @@ enum {
     LOW_SLACK_BYTES = 1 << 20,    /* the same on a disk with less than LOW_RESERVES free */
     LOW_RESERVES = 3,             /* compaction needs two */
     RETURN_STEP_BYTES = 8 << 20,  /* the writer does nothing else meanwhile */
-    ADVANCE_PAGES_MIN = 128       /* fresh pages that justify an extra commit */
+    ADVANCE_PAGES_MIN = 128,      /* fresh pages that justify an extra commit */
+    /* Commits into holes are slower, so `meta` also keeps what packing frees and loads soon reuse. */
+    META_SLACK_PERCENT = 25
 };
 
 static uint64_t file_bytes(const struct store *store, const char *name)
@@ -67,6 +69,12 @@ void store_choose_maps(struct store *store, const char *const files[1 + BLOCK_CL
     options->blocks_map_bytes += blocks ? growth : 0;
 }
 
+/* A commit between the counts may free pages beyond `last`. */
+static uint64_t used_pages(const struct lmdb_pages *pages)
+{
+    return pages->last - MIN(pages->last, pages->usable + pages->fresh + pages->pinned);
+}
+
 static int write_nothing(struct store_work *work, struct lmdb_txn *txn)
 {
     (void)work;
@@ -74,17 +82,41 @@ static int write_nothing(struct store_work *work, struct lmdb_txn *txn)
 }
 
 /* Runs on the writer thread, between its transactions. Each step queues the next behind the work that
- * has arrived meanwhile. It keeps no pages for reuse, because LMDB would fill the holes first. */
+ * has arrived meanwhile. It keeps only env->kept_bytes, because LMDB would fill the holes first. */
 static void return_pages(struct store_work *work, int err)
 {
     struct space_return *self = (struct space_return *)work;
     uint64_t bytes = RETURN_STEP_BYTES;
     struct lmdb_pages pages;
-    bool more = err == 0 && lmdb_env_punch_holes(self->env, &bytes);
+    if (err == 0 && self->env->kept_bytes > 0 &&
+        (err = lmdb_env_pages(self->env, true, &pages)) == 0)
+        bytes = MIN(bytes, lmdb_env_surplus_bytes(self->env, &pages));
+    bool more = err == 0 && bytes > 0 && lmdb_env_punch_holes(self->env, &bytes);
     if (!more && !self->has_advanced && lmdb_env_pages(self->env, true, &pages) == 0 &&
         pages.fresh >= ADVANCE_PAGES_MIN)
         more = self->has_advanced = lmdb_env_advance(self->env) == 0;
     if (!more || store_writer_submit(self->writer, work) != 0)
+        atomic_store(&self->queued, false);
+}
+
+/* Has the writer punch holes if the environment keeps slack_bytes of free pages on disk, and at least
+ * slack_percent of its other pages. */
+static void start_return(struct space_return *self, struct lmdb_env *env,
+                         struct store_writer *writer, uint64_t slack_bytes, uint64_t slack_percent)
+{
+    struct lmdb_pages pages;
+    if (lmdb_env_pages(env, true, &pages) != 0)
+        return;
+    const uint64_t slack_pages = MAX((env->kept_bytes + slack_bytes) / env->page_bytes,
+                                     used_pages(&pages) * slack_percent / 100);
+    if (lmdb_pages_on_disk(&pages) < slack_pages || atomic_exchange(&self->queued, true))
+        return;
+    self->work =
+        (struct store_work){.essential = true, .apply = write_nothing, .done = return_pages};
+    self->env = env;
+    self->writer = writer;
+    self->has_advanced = false;
+    if (store_writer_submit(writer, &self->work) != 0)
         atomic_store(&self->queued, false);
 }
 
@@ -93,22 +125,11 @@ void store_return_space(struct store *store)
     const bool is_low =
         disk_reserve_free_bytes(store->disk) < LOW_RESERVES * store->options.disk_reserve_bytes;
     const uint64_t slack_bytes = is_low ? LOW_SLACK_BYTES : KNOB(SPACE_SLACK_BYTES);
-    for (int i = 0; i < BLOCK_CLASSES; i++) {
-        struct space_return *self = &store->returns[i];
-        struct lmdb_env *env = &store->blocks[i];
-        struct lmdb_pages pages;
-        if (lmdb_env_pages(env, true, &pages) != 0 ||
-            lmdb_pages_on_disk(&pages) * env->page_bytes < slack_bytes ||
-            atomic_exchange(&self->queued, true))
-            continue;
-        self->work =
-            (struct store_work){.essential = true, .apply = write_nothing, .done = return_pages};
-        self->env = env;
-        self->writer = store->block_writer[i];
-        self->has_advanced = false;
-        if (store_writer_submit(self->writer, &self->work) != 0)
-            atomic_store(&self->queued, false);
-    }
+    for (int i = 0; i < BLOCK_CLASSES; i++)
+        start_return(&store->block_returns[i], &store->blocks[i], store->block_writer[i],
+                     slack_bytes, 0);
+    start_return(&store->meta_return, &store->meta, store->meta_writer, slack_bytes,
+                 is_low ? 0 : META_SLACK_PERCENT);
 }
 
 int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes)
@@ -128,8 +149,7 @@ static int measure(struct lmdb_env *env, uint64_t *used_bytes, struct store_usag
     int err = lmdb_env_pages(env, true, &pages);
     if (err != 0)
         return err;
-    /* A commit between the two counts may free pages beyond `last`. */
-    uint64_t used = pages.last - MIN(pages.last, pages.usable + pages.fresh + pages.pinned);
+    uint64_t used = used_pages(&pages);
     *used_bytes = used * env->page_bytes;
     usage->reusable_bytes += (lmdb_pages_on_disk(&pages) + pages.spare) * env->page_bytes;
     usage->map_used_percent = MAX(usage->map_used_percent, 100 * used / pages.map);
@@ -140,6 +160,7 @@ int store_measure(struct store *store, struct store_usage *usage)
 {
     *usage = (struct store_usage){0};
     int err = measure(&store->meta, &usage->meta_bytes, usage);
+    usage->reusable_bytes = 0; /* a large load cannot use the free pages of `meta` */
     if (err == 0)
         err = measure(&store->blocks[BLOCKS_64K], &usage->blocks_64k_bytes, usage);
     if (err == 0)

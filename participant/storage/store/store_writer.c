@@ -26,6 +26,7 @@
 enum { RESERVE_SHARE = 32, RESERVE_PAGES_MIN = 48, RESERVE_PAGES_MAX = 16 * 1024 };
 
 enum { ADVANCE_PAGES_MIN = 16 /* fresh pages that justify an extra commit */ };
+enum { KEPT_STEP_BYTES = 32 * 1024 /* about what a small commit writes */ };
 enum { PACE_VALID_MS = 5000 };
 enum { READERS_CHECK_MS = 30 * 1000 /* between checks for stale reader slots */ };
 
@@ -156,7 +157,8 @@ static int reclaim_space(struct store_writer *writer, const struct store_work *l
     /* As holes, the free pages behind the other holes count as free disk space. */
     if (err == 0 && *available < total && pages.holes > RESERVE_PAGES_MIN &&
         pages.usable > pages.holes + RESERVE_PAGES_MIN) {
-        uint64_t bytes = total + STORE_WRITER_BATCH_BYTES;
+        uint64_t bytes =
+            MIN(total + STORE_WRITER_BATCH_BYTES, lmdb_env_surplus_bytes(writer->env, &pages));
         while (bytes > 0 && lmdb_env_punch_holes(writer->env, &bytes))
             continue;
         err = available_space(writer, total, available, &pages);
@@ -239,12 +241,37 @@ static int commit_list(struct store_writer *writer, struct store_work *list)
     return err;
 }
 
+/* Like commit_list, for essential work items. LMDB fills holes before it reuses the kept pages, so on a
+ * full disk the kept pages must give up their space. They do so in small steps, since another program
+ * may take what is left over. The pages that the commit frees then replace them. */
+static int commit_with_kept_pages(struct store_writer *writer, struct store_work *list)
+{
+    struct lmdb_env *env = writer->env;
+    struct punch_position position = env->punched;
+    struct lmdb_pages pages;
+    int err = commit_list(writer, list);
+
+    for (uint64_t step = KEPT_STEP_BYTES; err == TG_NOSPACE && step <= env->kept_bytes; step *= 2) {
+        uint64_t bytes = step;
+        if (lmdb_env_pages(env, true, &pages) != 0 || pages.holes == 0)
+            break;
+        env->punched = position; /* the next attempt needs the holes that the last one filled */
+        while (bytes > 0 && lmdb_env_punch_holes(env, &bytes))
+            continue;
+        if (bytes == step)
+            break;
+        position = env->punched;
+        err = commit_list(writer, list);
+    }
+    return err;
+}
+
 /* Runs a single work item, or all deferred ones. If they are essential and run out of space, they may
- * consume the reserve file. */
+ * consume the kept pages and then the reserve file. */
 static int commit_one(struct store_writer *writer, struct store_work *work)
 {
     struct disk_reserve *disk = writer->env->disk;
-    int err = commit_list(writer, work);
+    int err = work->essential ? commit_with_kept_pages(writer, work) : commit_list(writer, work);
     struct lmdb_pages pages;
     if (err == TG_NOSPACE && lmdb_env_pages(writer->env, true, &pages) == 0)
         log_no_space(writer, work->bytes, 0, &pages);

@@ -11,6 +11,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/failpoint.h"
 #include "common/base/knob.h"
 #include "participant/storage/rowset/merge_cursor.h"
 #include "participant/storage/store/rowset_reader.h"
@@ -551,9 +552,23 @@ static int start(struct tablet_cursor *c, struct tg_errmsg *msg)
         position, msg);
 }
 
-/* If a corrupt run caused `err` and the changelog is complete, restarts without runs. Otherwise returns `err`. */
+/* Returns `err`, unless the data is missing because the replica was dropped. The read then fails as it
+ * would have if it had begun later. */
+static int check_dropped(const struct tablet_cursor *c, int err, struct tg_errmsg *msg)
+{
+    if (rowset_error_is_corruption(err) && c->state.readers != NULL &&
+        tablet_set_was_dropped(c->tablets, &c->state))
+        return tg_fail(msg, TG_BEHIND,
+                       "the replica was deleted during the read, because it has moved or its table "
+                       "or partition was purged");
+    return err;
+}
+
+/* If a corrupt run caused `err` and the changelog is complete, restarts without runs. Otherwise returns
+ * as check_dropped does. */
 static int recover(struct tablet_cursor *c, int err, struct tg_errmsg *msg)
 {
+    err = check_dropped(c, err, msg);
     if (!c->part_failed || !rowset_error_is_corruption(err))
         return err;
     c->part_failed = false;
@@ -563,7 +578,7 @@ static int recover(struct tablet_cursor *c, int err, struct tg_errmsg *msg)
         return err;
     manifest_release(c->state.manifest);
     c->state.manifest = manifest_empty();
-    return start(c, msg);
+    return check_dropped(c, start(c, msg), msg);
 }
 
 static int take_state(struct tablet_cursor *c)
@@ -608,6 +623,7 @@ int tablet_cursor_open_filtered(struct store *store, struct tablet_set *tablets,
     if (request->mode == READ_TABLET_ROWS)
         hidden_loads_at(&request->hidden, request->version, &c->hidden);
     int err = take_state(c);
+    FAILPOINT("read.state_taken");
     if (request->mode == READ_TABLET_ROWS && request->version > c->state.manifest->flushed &&
         !c->state.tail_read && c->state.readers != NULL) /* an unknown tablet cannot note it */
         tablet_set_note_tail_read(tablets, request->tablet, true);
@@ -687,7 +703,7 @@ int tablet_cursor_next(struct tablet_cursor *c, uint32_t max, struct vector *out
 
 int tablet_cursor_skip_to(struct tablet_cursor *c, struct slice key)
 {
-    return merge_cursor_skip_to(c->phase, key);
+    return check_dropped(c, merge_cursor_skip_to(c->phase, key), NULL);
 }
 
 int tablet_cursor_skip_rows(struct tablet_cursor *c, uint64_t *rows, struct tg_errmsg *msg)
@@ -696,7 +712,8 @@ int tablet_cursor_skip_rows(struct tablet_cursor *c, uint64_t *rows, struct tg_e
 
     if (r->mode != READ_TABLET_CHANGES || r->position.len > 0 || r->from.len > 0 || r->to.len > 0)
         return 0;
-    return merge_cursor_skip_blocks(c->phase, r->after + 1, r->skip_rows, rows, msg);
+    const int err = merge_cursor_skip_blocks(c->phase, r->after + 1, r->skip_rows, rows, msg);
+    return check_dropped(c, err, msg);
 }
 
 bool tablet_cursor_is_done(const struct tablet_cursor *c)

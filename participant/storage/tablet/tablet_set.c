@@ -31,6 +31,7 @@
 #include "common/base/invariant.h"
 #include "common/base/log.h"
 #include "common/base/search.h"
+#include "participant/storage/store/rowset_drop.h"
 #include "participant/storage/store/version_store.h"
 
 enum { TABLETS_MIN = 16, GARBAGE_BATCH = 64, BINDS_PER_LOCK = 256 };
@@ -70,6 +71,7 @@ struct tablet {
     struct version_map map;
     struct manifest *manifest;
     uint64_t generation;
+    uint64_t first_generation; /* states with a lower one are of an earlier replica */
 };
 
 struct tablet_set {
@@ -126,6 +128,7 @@ static struct tablet *insert(struct tablet_set *set, tablet_id id)
     set->tablets[at] =
         (struct tablet){.id = id, .manifest = manifest_empty(), .generation = ++set->generation};
     set->tablets[at].readers = readers;
+    set->tablets[at].first_generation = set->generation;
     set->count++;
     return &set->tablets[at];
 }
@@ -484,6 +487,31 @@ void tablet_set_remove(struct tablet_set *set, tablet_id tablet)
         set->count--;
     }
     pthread_rwlock_unlock(&set->lock);
+}
+
+static void on_drop_begun(void *set, tablet_id tablet)
+{
+    tablet_set_remove(set, tablet);
+}
+
+int tablet_set_drop(struct tablet_set *set, tablet_id tablet)
+{
+    const int err = rowset_drop_tablet_notify(set->store, tablet, on_drop_begun, set);
+
+    if (err == 0) /* a read may have added it again */
+        tablet_set_remove(set, tablet);
+    else /* heartbeats must list it, so that the leader requests the drop again */
+        tablet_set_add(set, tablet);
+    return err;
+}
+
+bool tablet_set_was_dropped(struct tablet_set *set, const struct tablet_state *state)
+{
+    pthread_rwlock_rdlock(&set->lock);
+    const struct tablet *found = find(set, state->tablet);
+    const bool was_dropped = found == NULL || found->first_generation > state->generation;
+    pthread_rwlock_unlock(&set->lock);
+    return was_dropped;
 }
 
 uint32_t tablet_set_list(struct tablet_set *set, tablet_id after, tablet_id *tablets, uint32_t max)

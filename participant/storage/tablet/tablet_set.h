@@ -36,7 +36,11 @@ void tablet_set_expose(struct tablet_set *set, const struct publish_bind *binds,
 /* tablet_set_note_loss clears them, because they may include versions that were declared lost. */
 struct pending_binds *tablet_set_pending(struct tablet_set *set);
 
-/* Removes a dropped tablet. Snapshots stay valid. */
+/* Deletes a tablet from the store. The tablet leaves the set before any of its data is deleted, and
+ * open states do not delay that; see tablet_set_was_dropped. Blocks. After an error the tablet is still
+ * listed, but may be empty; retry. */
+int tablet_set_drop(struct tablet_set *set, tablet_id tablet);
+/* Removes a tablet from memory only. Snapshots stay valid. */
 void tablet_set_remove(struct tablet_set *set, tablet_id tablet);
 
 /* Lists up to `max` tablet ids above `after` in ascending order and returns their count. */
@@ -78,6 +82,9 @@ struct tablet_state {
 void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_state *state);
 /* Accepts a zeroed state. */
 void tablet_state_close(struct tablet_state *state);
+/* Whether the replica that `state` describes is no longer in the set, or never was. Ask after an error:
+ * missing data of such a replica is not corruption. `state` may be closed. */
+bool tablet_set_was_dropped(struct tablet_set *set, const struct tablet_state *state);
 
 /* Returns the ids of the tablets that have had new visible versions or a first read of their tail, or have lost
  * their runs, since the last call. The caller closes the buffer. */
