@@ -99,9 +99,10 @@ tidegate_module(coordinator/core    USES coordinator/serve/rpc)
 tidegate_module(coordinator/process USES coordinator/core coordinator/serve/api
                                     coordinator/serve/mysql FOREIGN dep_uv)
 tidegate_program(tidegate-coordinator coordinator/process)
-# Exit when a sync or directory listing fails inside libraft; see libraft_compat/raft_sync.h.
+# Exit when a sync or directory listing fails inside libraft, and mark where its writes begin; see
+# libraft_compat/raft_sync.h.
 set(RAFT_SYNC_WRAP -Wl,--wrap=fsync,--wrap=fdatasync,--wrap=uv_fs_fsync,--wrap=uv_fs_fdatasync
-                   -Wl,--wrap=uv_fs_scandir,--wrap=UvWriterSubmit)
+                   -Wl,--wrap=uv_fs_scandir,--wrap=UvWriterSubmit,--wrap=uvEncodeBatchHeader)
 target_link_options(tidegate-coordinator PRIVATE ${RAFT_SYNC_WRAP})
 
 # ---- participant --------------------------------------------------------------------------------

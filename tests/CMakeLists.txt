@@ -101,6 +101,7 @@ tidegate_report_crashes(test_common_base_crash)
 target_link_options(test_participant_export_lake_location PRIVATE
                     -Wl,--wrap=object_store_list,--wrap=object_store_delete)
 target_link_options(test_coordinator_consensus_libraft_compat_raft_sync PRIVATE ${RAFT_SYNC_WRAP})
+target_link_options(test_coordinator_consensus_libraft_compat_raft_segment PRIVATE ${RAFT_SYNC_WRAP})
 
 file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/sim/test_*.c")
 # The simulator replaces pthreads with fibers, which TSan cannot follow.

@@ -14,6 +14,7 @@
 
 #include "common/base/private_dir.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
+#include "coordinator/consensus/libraft_compat/raft_segment.h"
 #include "coordinator/consensus/raft_fsm.h"
 #include "coordinator/machine/apply/batch.h"
 #include "coordinator/machine/snapshot/snapshot.h"
@@ -133,7 +134,11 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
     uint64_t owner;
     snprintf(raft_dir, DATA_DIR_RAFT_BYTES, "%s/raft", data_dir);
     int err = read_owner(*lock, &owner, msg);
-    if (err != 0 || (err = check_raft_dir(raft_dir, msg)) != 0)
+    if (err == 0)
+        err = check_raft_dir(raft_dir, msg);
+    if (err == 0)
+        err = raft_segments_recover(raft_dir, msg);
+    if (err != 0)
         return err;
     private_dir_tighten(
         data_dir, (const char *[]){"lock", NONCE_FILE, "initial_members", "members", "raft", NULL});

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Log entries that cannot be applied: keeping them out, and getting past them."""
 
+import os
 import re
+import shutil
 import struct
 import time
 from pathlib import Path
@@ -96,3 +98,63 @@ def test_operator_rejects_an_entry(cluster):
     added = c.coordinators[-1]
     added.stop()
     assert "it is already marked" in offline(added, "--reject-entry", mark)
+
+
+def damage_log(c, node):
+    """Kills the node after many loads, and flips a bit in an early one. Returns the segment."""
+    for k in range(2, 22):
+        c.load_ok("t", b"%d\n" % k, {"label": f"load-{k}-of-many"})
+    c.wait_equal_states()
+    node.kill()
+    for path in Path(node.data, "raft").glob("open-*"):
+        data = bytearray(path.read_bytes())
+        if (at := data.find(b"load-10-of-many")) >= 0:
+            data[at] ^= 1
+            path.write_bytes(data)
+            return path
+    raise AssertionError("no open segment has the load")
+
+
+def refused_start(node, segment):
+    """Returns the offset at which the error says that the damage begins."""
+
+    def files():
+        return {path: path.read_bytes() for path in Path(node.data).rglob("*") if path.is_file()}
+
+    before, offset = files(), node.log_size()
+    node.start(wait=False)
+    assert node.wait_exit() == 1
+    for args in ["--recover-alone"], ["--recover-alone", "--accept-loss"], ["--show-entry", "2"]:
+        assert str(segment) in offline(node, *args, status=1)
+    assert files() == before
+    assert str(segment) in node.log(offset)
+    return int(re.search(r"is damaged after byte (\d+)", node.log(offset))[1])
+
+
+def test_damaged_log_of_a_single_coordinator_is_kept(cluster):
+    c = start_with_row(cluster, 1)
+    c.create_table("other", "k INT")
+    c.load_ok("other", b"1\n")
+    node = c.coordinators[0]
+    segment = damage_log(c, node)
+    intact_bytes = refused_start(node, segment)
+
+    # The last resort of the runbook.
+    c.participants[0].stop()
+    os.truncate(segment, intact_bytes)
+    offline(node, "--recover-alone", "--accept-loss")
+    c.start_stopped()
+    c.wait_ready()
+    tide.wait_until("reads work", lambda: c.participants[0].get("/api/d/t/_scan").status == 200)
+    assert c.scan("t") == [[str(k)] for k in range(1, 10)]
+    c.load_eventually("other", b"2\n", {"label": "recovered"})
+
+
+@pytest.mark.long
+def test_coordinator_with_a_damaged_log_is_replaced(cluster):
+    c = start_with_row(cluster, 3)
+    node = c.follower()
+    refused_start(node, damage_log(c, node))
+    shutil.rmtree(node.data)
+    node.start()
+    assert len(c.scan("t")) == 21

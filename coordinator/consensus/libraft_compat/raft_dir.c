@@ -14,12 +14,12 @@
 
 #include "common/base/endian.h"
 #include "common/base/log.h"
+#include "coordinator/consensus/libraft_compat/raft_segment.h"
 
 enum {
     RAFT_DIR_PATH_BYTES = 4096,
     RAFT_DIR_METADATA_BYTES = 32,
-    RAFT_DIR_SEGMENT_BYTES = 32, /* start of an open segment: format, checksums, entry count */
-    RAFT_DIR_SEGMENT_FORMAT = 1
+    RAFT_DIR_SEGMENT_BYTES = 32 /* start of an open segment: format, checksums, entry count */
 };
 
 static const char *const raft_dir_metadata[2] = {"metadata1", "metadata2"};
@@ -113,7 +113,7 @@ static int raft_dir_is_open_log(int dir, const char *name, bool *is)
     if (strncmp(name, "open-", 5) != 0 || !raft_dir_is_digits(name + 5, strlen(name + 5)))
         return 0;
     int code = raft_dir_read(dir, name, bytes, sizeof bytes, &n);
-    if (code == 0 && n == (ssize_t)sizeof bytes && load_u64le(bytes) == RAFT_DIR_SEGMENT_FORMAT)
+    if (code == 0 && n == (ssize_t)sizeof bytes && load_u64le(bytes) == RAFT_SEGMENT_FORMAT)
         *is = load_u64le(bytes + 8) != 0 || load_u64le(bytes + 16) != 0;
     return code;
 }
@@ -168,11 +168,9 @@ int raft_dir_inspect(const char *path, struct raft_dir *dir, struct tg_errmsg *m
     return 0;
 }
 
-/* A segment is its format and then groups of entries: two checksums, a count, a header for each entry (term,
- * type, three unused bytes, size), and their data, each padded to 8 bytes. Returns 0 or an errno. */
+/* raft_segment.h describes the format. Returns 0 or an errno. */
 static int raft_dir_visit_segment(int dir, const char *name, raft_dir_visitor *visit, void *data)
 {
-    enum { HEADER_BYTES = 16, TYPE_AT = 8, SIZE_AT = 12 };
     struct stat file;
     struct cursor in;
     ssize_t n = 0;
@@ -180,14 +178,14 @@ static int raft_dir_visit_segment(int dir, const char *name, raft_dir_visitor *v
     int code = bytes != NULL ? raft_dir_read(dir, name, bytes, (size_t)file.st_size, &n) : errno;
 
     cursor_init(&in, bytes, code == 0 ? (size_t)n : 0);
-    for (uint64_t count = cursor_u64le(&in) == RAFT_DIR_SEGMENT_FORMAT; count > 0;) {
+    for (uint64_t count = cursor_u64le(&in) == RAFT_SEGMENT_FORMAT; count > 0;) {
         cursor_u64le(&in);
         count = cursor_u64le(&in);
-        const struct slice headers = cursor_bytes(&in, count * HEADER_BYTES);
-        for (size_t at = 0; at < headers.len; at += HEADER_BYTES) {
-            const size_t size = load_u32le(headers.data + at + SIZE_AT);
+        const struct slice headers = cursor_bytes(&in, count * RAFT_ENTRY_HEADER_BYTES);
+        for (size_t at = 0; at < headers.len; at += RAFT_ENTRY_HEADER_BYTES) {
+            const size_t size = load_u32le(headers.data + at + RAFT_ENTRY_SIZE_AT);
             const struct slice entry = cursor_bytes(&in, (size + 7) / 8 * 8);
-            if (headers.data[at + TYPE_AT] == RAFT_COMMAND)
+            if (headers.data[at + RAFT_ENTRY_TYPE_AT] == RAFT_COMMAND)
                 visit(data, entry);
         }
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Exits when a sync or directory listing fails, and counts syncs. */
+/* Exits when a sync or directory listing fails, counts syncs, and marks where writes begin. */
 #include "coordinator/consensus/libraft_compat/raft_sync.h"
 
 #include <errno.h>
@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "coordinator/consensus/libraft_compat/raft_segment.h"
 
 /* Weak, because the linker defines these only with --wrap. */
 int __real_fsync(int fd) __attribute__((weak));
@@ -22,8 +23,15 @@ int __real_uv_fs_scandir(uv_loop_t *loop, uv_fs_t *request, const char *path, in
                          uv_fs_cb cb) __attribute__((weak));
 int __real_UvWriterSubmit(void *writer, void *request, const uv_buf_t bufs[], unsigned count,
                           size_t offset, raft_sync_written cb) __attribute__((weak));
+void __real_uvEncodeBatchHeader(const struct raft_entry *entries, unsigned count, void *header)
+    __attribute__((weak));
 
 static atomic_uint_fast64_t syncs;
+
+/* Whether this thread has encoded a batch since it last submitted a write. libraft encodes the batches of
+ * a write and submits it within one call. It also encodes batches for closed segments, which can only hide
+ * the beginning of the next write, and never invents one. */
+static _Thread_local bool is_within_write;
 
 static void exit_on_sync_error(int fd)
 {
@@ -90,7 +98,19 @@ int __wrap_UvWriterSubmit(void *writer, void *request, const uv_buf_t bufs[], un
                           size_t offset, raft_sync_written cb)
 {
     syncs++;
+    is_within_write = false;
     return __real_UvWriterSubmit(writer, request, bufs, count, offset, cb);
+}
+
+void __wrap_uvEncodeBatchHeader(const struct raft_entry *entries, unsigned count, void *header)
+{
+    uint8_t *first_entry = (uint8_t *)header + sizeof(uint64_t);
+
+    __real_uvEncodeBatchHeader(entries, count, header);
+    if (count > 0)
+        first_entry[RAFT_ENTRY_MARK_AT] =
+            is_within_write ? RAFT_WRITE_CONTINUES : RAFT_WRITE_BEGINS;
+    is_within_write = true;
 }
 
 uint64_t raft_sync_count(void)

@@ -5,6 +5,7 @@
 #ifndef TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_SYNC_H
 #define TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_SYNC_H
 
+#include <raft.h>
 #include <uv.h>
 
 enum { RAFT_SYNC_EXIT_STATUS = 70 };
@@ -24,6 +25,9 @@ int __wrap_uv_fs_scandir(uv_loop_t *loop, uv_fs_t *request, const char *path, in
 typedef void (*raft_sync_written)(void *request, int status);
 int __wrap_UvWriterSubmit(void *writer, void *request, const uv_buf_t bufs[], unsigned count,
                           size_t offset, raft_sync_written cb);
+/* libraft's private function that encodes the header of a batch for a segment. The wrapper marks whether
+ * the batch begins a write; see raft_segment.h. */
+void __wrap_uvEncodeBatchHeader(const struct raft_entry *entries, unsigned count, void *header);
 
 /* The syncs and writes of entries so far. Thread-safe. */
 uint64_t raft_sync_count(void);
