@@ -28,6 +28,14 @@ groups:
           summary: The coordinators' log lacks commits, so all reads and loads are refused.
           runbook: docs/operate/monitoring.md#tidegatelogisold
 
+      - alert: TidegateClockBehindLog
+        expr: min by (cluster) (tidegate_clock_behind_seconds) > 5
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The clock is behind the last commit, so reads as of a time or with a row TTL are refused.
+          runbook: docs/operate/monitoring.md#tidegateclockbehindlog
+
       - alert: TidegateOtherCluster
         expr: sum by (cluster) (increase(tidegate_other_cluster_requests_total[5m])) > 0
         labels: {severity: critical}

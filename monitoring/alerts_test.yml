@@ -40,6 +40,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_clock_behind_seconds{cluster="bad"}
+        values: 86400-60x60
+      - series: tidegate_clock_behind_seconds{cluster="good", instance="leader"}
+        values: 0.4+0x60
+      - series: tidegate_clock_behind_seconds{cluster="good", instance="follower"}
+        values: 300+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateClockBehindLog", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_other_cluster_requests_total{cluster="bad"}
         values: 0+100x60
       - series: tidegate_other_cluster_requests_total{cluster="good"}

@@ -178,9 +178,16 @@ int row_ttl_bound(const struct schema *schema, uint64_t time_us, char text[TYPE_
     const struct schema_column *column = row_ttl_column(schema);
     union type_value value;
     int64_t expired_us = 0;
-    int err = local_cutoff(&schema->ttl, time_us, &expired_us, msg);
 
     text[0] = '\0';
+    if (time_us == ROW_TTL_TIME_UNKNOWN)
+        return tg_fail(
+            msg, TG_REFUSED,
+            "could not apply the row TTL on column %s: the coordinators' clock was wrong, "
+            "so it is unknown which rows have expired; see \"The clock was wrong\" in "
+            "docs/operate/runbook.md",
+            column->name);
+    int err = local_cutoff(&schema->ttl, time_us, &expired_us, msg);
     if (err == 0 && type_from_instant(column->type, expired_us, NULL, &value))
         type_print(column->type, &value, text);
     return err;

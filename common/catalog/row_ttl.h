@@ -7,6 +7,8 @@
 #include "common/codec/record.h"
 
 #define ROW_TTL_PREFIX "row_ttl."
+/* Stands for the time of a read when the cluster's clock was wrong. */
+#define ROW_TTL_TIME_UNKNOWN UINT64_MAX
 
 /* The properties that a statement gives. */
 #define ROW_TTL_CHANGE_FIELDS(F)                       \
@@ -43,7 +45,7 @@ bool row_ttl_sequence_defaults_to_now(const struct schema *schema);
 const struct schema_column *row_ttl_column(const struct schema *schema);
 /* Prints the latest value of the column that has expired at a Unix time; NULL never expires. The text
  * is empty if that is outside the calendar, and nothing has expired. There must be a TTL. Fails like
- * time_zone_open_recorded(). */
+ * time_zone_open_recorded(), or with TG_REFUSED for ROW_TTL_TIME_UNKNOWN. */
 int row_ttl_bound(const struct schema *schema, uint64_t time_us, char text[TYPE_TEXT_MAX],
                   struct tg_errmsg *msg);
 

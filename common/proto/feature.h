@@ -22,6 +22,8 @@ enum feature {
     FEATURE_PRECOMMIT_REPAIR = 4,
     /* Committed labels are kept beyond label_keep_s, and restores and reverts beyond the horizon. */
     FEATURE_LABEL_HISTORY = 4,
+    /* A log entry that is ahead of the leader's wall clock carries a reading of that clock. */
+    FEATURE_CLOCK_SPANS = 4,
     /* The errors that a failed rebucketing stores in the state say what their remedies cost. */
     FEATURE_REWORDED_ERRORS = 4,
 };

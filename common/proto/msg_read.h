@@ -24,10 +24,12 @@ enum read_at {
     READ_EARLIEST = 4 /* the horizon: the oldest version from which all later ones are retained */
 };
 
-#define READ_BOUND_FIELDS(F)                                                  \
-    F(RANGE(enum read_at, 0, READ_EARLIEST), at)                              \
-    F(UINT(uint64_t), value) /* a version, or microseconds since the epoch */ \
-    F(ADDED(CHARS(NAME_BYTES)), savepoint)
+#define READ_BOUND_FIELDS(F)                                                                \
+    F(RANGE(enum read_at, 0, READ_EARLIEST), at)                                            \
+    F(UINT(uint64_t), value) /* a version, or microseconds since the epoch */               \
+    F(ADDED(CHARS(NAME_BYTES)), savepoint)                                                  \
+    /* The time is a timestamp that the cluster gave out, and was not read from a clock. */ \
+    F(SINCE(4, BOOL), is_from_log)
 RECORD_DECLARE(read_bound, READ_BOUND_FIELDS);
 
 /* For clients that can only name a table. If the name ends with @version=N, @savepoint=NAME or

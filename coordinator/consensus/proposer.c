@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/callback_account.h"
 #include "common/base/check.h"
@@ -195,10 +196,20 @@ void proposer_add_barrier(struct proposer *proposer, uint64_t min_timestamp_us,
     request_list_add(&proposer->barriers, request);
 }
 
+/* Whether an entry with this timestamp must say that the wall clock is behind it (rule 35: a time that the
+ * log has misdated is refused). */
+static bool proposer_clock_is_behind(const struct proposer *proposer, uint64_t timestamp_us,
+                                     struct proposer_time now)
+{
+    return proposer->state != NULL && state_has(proposer->state, FEATURE_CLOCK_SPANS) &&
+           clock_is_behind(now.wall_us, timestamp_us);
+}
+
 struct read_lease proposer_grant_read_lease(struct proposer *proposer, uint64_t term,
                                             struct proposer_time now)
 {
-    if (!proposer->leading || proposer->changes_pending > 0)
+    if (!proposer->leading || proposer->changes_pending > 0 ||
+        proposer_clock_is_behind(proposer, proposer->last_us, now))
         return (struct read_lease){0};
     proposer->lease_end_us = now.monotonic_us + PROPOSER_READ_LEASE_US;
     return (struct read_lease){term << 32 | proposer->changes_total, PROPOSER_READ_LEASE_US};
@@ -306,6 +317,10 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
     struct batch_header header = {.timestamp_us = timestamp,
                                   .elapsed_delta_ms = batch->elapsed_delta_ms,
                                   .count = batch->commands.count};
+    if (proposer_clock_is_behind(proposer, timestamp, now)) {
+        header.wall_us = MAX(now.wall_us, 1);
+        proposer->changes_total++; /* points under earlier leases may cover times that it refuses */
+    }
     batch_begin(&header, out);
     if (bytes > 0)
         buf_append(out, proposer->waiting_bytes.data, bytes);

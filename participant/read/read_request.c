@@ -175,6 +175,7 @@ static int get_token(struct parser *p, struct read_request *request, bool *given
                        request->of_database ? "table" : "database");
     request->after.at = request->of_database ? READ_TIME : READ_VERSION;
     request->after.value = token->after;
+    request->after.is_from_log = request->of_database;
     /* All pages of a net difference compare the same two versions. */
     if (token->kind == TOKEN_KEY && (request->mode == FEED_NET || request->mode == FEED_KEYS))
         request->bound = (struct read_bound){.at = READ_VERSION, .value = token->until};

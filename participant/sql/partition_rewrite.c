@@ -274,7 +274,8 @@ void partition_rewrite(struct sql_table *table, const struct sql_source_table *d
     struct sql_context *ctx = &table->work->ctx;
     const struct msg_read_point_reply *point = &table->pinned.point;
     struct sql_tree tree = {0};
-    struct sql_builder b = {.tree = &tree};
+    struct tg_errmsg msg = {0};
+    struct sql_builder b = {.tree = &tree, .lexer.msg = &msg};
     struct rewrite r = {.ctx = ctx,
                         .table = table,
                         .description = description,
@@ -285,6 +286,8 @@ void partition_rewrite(struct sql_table *table, const struct sql_source_table *d
                         .tablets = sql_alloc(ctx, point->tablet_count, sizeof *r.tablets),
                         .matches = sql_alloc(ctx, point->partitions.count, sizeof *r.matches)};
 
+    if (b.lexer.err != 0)
+        sql_fail_with(ctx, b.lexer.err, &msg);
     if (r.unexpired == NULL)
         r.unexpired = sql_node_call(&b, "isnull", sql_node_new(&b, SQL_NODE_NULL, ""), NULL);
     if (r.has_limit && r.select->order.by.count > 0)

@@ -118,11 +118,18 @@ static bool load_rows(struct change *c, const struct sql_output *output,
 static void delete_keys(struct change *c, struct msg_sql_reply *reply)
 {
     const struct msg_read_point_reply *point = &c->table.pinned.point;
+    struct tg_errmsg msg = {0};
 
     for (uint32_t i = 0; i < point->schema.column_count; i++)
         if (i < point->schema.key_count || point->schema.columns[i].rule == RULE_SEQUENCE)
             add_column(c, i);
+    c->builder.lexer.msg = &msg;
     c->items[c->count] = (struct sql_term){.node = where_unexpired(&c->builder, point), .name = ""};
+    c->builder.lexer.msg = NULL;
+    if (c->builder.lexer.err != 0) {
+        sql_fail_with(c->ctx, c->builder.lexer.err, &msg);
+        return;
+    }
     c->table.include_expired =
         c->items[c->count].node != NULL && c->statement->selects[0].order.limit == SQL_NO_LIMIT;
     if (load_rows(c, &(struct sql_output){.rows = add_keys, .data = c}, reply))

@@ -261,7 +261,7 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
     if (session->time_zone[0] != '\0')
         request.zone = work->ctx.zone; /* borrowed */
     if (name->bound.at == READ_LATEST && time_us != 0)
-        request.bound = (struct read_bound){.at = READ_TIME, .value = time_us};
+        request.bound = (struct read_bound){.at = READ_TIME, .value = time_us, .is_from_log = true};
     sql_work_pin(work, &request, &table->pinned);
     if (session->checks_snapshot && !session->describes && name->bound.at == READ_LATEST &&
         time_us != 0 && table->pinned.point.precedes_delayed)
@@ -364,8 +364,9 @@ bool sql_name_is_taken(const struct sql_work *work, const struct sql_table_name 
  * had its query at their instant. A changed view explains any error that its old query caused. */
 static void check_view(struct sql_work *work, const struct sql_table_name *name)
 {
-    struct read_request request = {.kind = READ_SCAN,
-                                   .bound = {.at = READ_TIME, .value = work->views_us}};
+    struct read_request request = {
+        .kind = READ_SCAN,
+        .bound = {.at = READ_TIME, .value = work->views_us, .is_from_log = true}};
     const struct read_sink sink = {.user = fair_share_user(work->ctx.session->user),
                                    .stop = &work->stop};
     struct pinned_read pinned = {0};

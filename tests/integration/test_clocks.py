@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Wall-clock jumps are logged, and affect neither commit order, as-of reads nor timeouts."""
+"""Wall-clock jumps affect neither commit order nor timeouts. A time that they misdate is refused."""
 
+import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -9,11 +10,14 @@ import pytest
 
 import background
 import faults
+import mysql_client
 import tide
 from tide import connect, read_response, request, request_header, wait_until
 
 HOUR = 3600
 DAY = 24 * HOUR
+YEAR = 365 * DAY
+MISDATED = "clock was wrong"
 
 
 class Clocks:
@@ -27,6 +31,10 @@ class Clocks:
 
     def set(self, node, seconds):
         self.pages[node].set_clock(seconds)
+
+    def set_all(self, seconds):
+        for node in self.pages:
+            self.set(node, seconds)
 
     def start(self, node):
         node.start(env=self.pages[node].env)
@@ -60,9 +68,17 @@ class History:
                 assert self.c.scan("t", f"&as_of={at}", node=node.http) == expected, (
                     f"as of {at}, on {node.name}"
                 )
-            assert self.c.scan("t", f"&as_of={at - 1}") == sorted(
-                [str(i)] for i in range(version - 1)
-            ), f"just before {at}"
+            before = scan_or_refusal(self.c, "t", f"&as_of={at - 1}")
+            assert before in (MISDATED, sorted([str(i)] for i in range(version - 1))), at
+
+
+def scan_or_refusal(c, table, query=""):
+    """The sorted rows, or MISDATED."""
+    response = request(c.address(), "GET", f"/api/d/{table}/_scan?format=csv{query}")
+    if response.status == 403 and MISDATED in response.text():
+        return MISDATED
+    assert response.status == 200, response.text()
+    return sorted(line.split(",") for line in response.text().splitlines())
 
 
 def instants(c, table):
@@ -217,6 +233,143 @@ def test_leader_with_fast_clock_steps_down(cluster):
 
         wait_until(f"{fast} leads through 20 loads", keeps_leading)
     loads.verify(allow_failed=True)
+
+
+def now_us(offset_s=0):
+    return int((time.time() + offset_s) * 1e6)
+
+
+def load_row(c, k):
+    """Returns the time that the cluster gives for the new version."""
+    c.load_ok("t", b"%d\n" % k)
+    return int(c.participants[0].get("/api/d/t/_scan").headers["x-tidegate-as-of"])
+
+
+def keys(count):
+    return [[str(k)] for k in range(count)]
+
+
+def is_reported(c):
+    return "clock_behind_log" in c.leader().get("/api/status").text()
+
+
+def start_with_clocks(cluster, coordinators=1):
+    c = cluster(coordinators, 1)
+    clocks = Clocks(c)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", "UNIQUE")
+    for table, model in ("sessions", "UNIQUE"), ("events", "DUPLICATE"):
+        c.sql(f"""CREATE TABLE d.{table} (k INT, seen DATETIME DEFAULT CURRENT_TIMESTAMP)
+            {model} KEY(k) PROPERTIES ('row_ttl.column' = 'seen', 'row_ttl.seconds' = '3600')""")
+    return c, clocks
+
+
+def test_times_are_refused_after_a_clock_was_ahead(cluster):
+    c, clocks = start_with_clocks(cluster)
+    participant = c.participants[0]
+    before = load_row(c, 0)
+    clocks.set_all(YEAR)
+    ahead = load_row(c, 1)
+    c.sql("CREATE VIEW d.v AS SELECT k FROM d.t")
+    token = participant.get("/api/d/_changes?after=earliest").headers["x-tidegate-token"]
+    with mysql_client.connect(c.coordinators[0]) as db:
+        mysql_client.query(db, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        assert mysql_client.query(db, "SELECT count(*) FROM d.t") == [(2,)]
+        clocks.set_all(0)
+        c.load_ok("t", b"2\n")
+        assert mysql_client.query(db, "SELECT count(*) FROM d.v") == [(2,)]
+    after = load_row(c, 3)
+    now = now_us()
+
+    def check():
+        assert scan_or_refusal(c, "t", f"&as_of={now}") == MISDATED
+        assert scan_or_refusal(c, "t", f"&as_of={now}&consistency=local") == MISDATED
+        for path in "t/_changes?after=", "t/_changes?after=0&until=", "_changes?after=":
+            assert MISDATED in participant.get(f"/api/d/{path}{now}").text(), path
+        assert MISDATED in c.sql(f"SELECT * FROM d.t FOR TIME AS OF '{now}'", fails=True)
+        assert MISDATED in c.sql(f"RESTORE TABLE d.t TO TIME '{now}'", fails=True)
+        plan = json.dumps({"sql": f"select * from `d`.`t@as_of={now}`"})
+        path = f"/api/d/t@as_of={now}/_query_plan"
+        assert MISDATED in request(c.address(), "POST", path, plan).text()
+        tide.assert_load_failed(c.load("t", b"9\n", {"if_unchanged_since": str(now)}), MISDATED)
+        # What the cluster gave out still works.
+        for at, count in (before, 1), (ahead, 2), (after, 4):
+            assert c.scan("t", f"&as_of={at}") == keys(count)
+        changes = participant.get(f"/api/d/_changes?token={token}")
+        assert (changes.status, len(changes.text().splitlines())) == (200, 2)
+
+    check()
+    assert is_reported(c)
+    assert c.coordinators[0].metric("tidegate_clock_behind_seconds") > YEAR - HOUR
+    # The times stay wrong when the clock has caught up, and after a restart.
+    clocks.set_all(YEAR + HOUR)
+    check()
+    assert not is_reported(c)
+    c.coordinators[0].kill()
+    clocks.start(c.coordinators[0])
+    c.wait_ready()
+    check()
+    c.load_ok("t", b"4\n", {"if_unchanged_since": str(after)})
+    assert c.scan("t", f"&as_of={now_us(YEAR + HOUR)}") == keys(5)
+
+
+def test_new_cluster_is_the_way_out_after_a_clock_was_ahead(cluster, tmp_path):
+    c, clocks = start_with_clocks(cluster)
+    clocks.set_all(YEAR)
+    load_row(c, 0)
+    clocks.set_all(0)
+    c.load_ok("t", b"1\n", {"label": "once"})
+    for table in "sessions", "events":
+        c.sql(f"INSERT INTO d.{table} (k) VALUES (1)")
+        assert scan_or_refusal(c, table) == MISDATED
+        assert scan_or_refusal(c, table, "&version=1") == MISDATED
+        assert MISDATED in c.sql(f"DELETE FROM d.{table} WHERE k = 1", fails=True)
+    c.sql("ALTER TABLE d.t ADD COLUMN added DATETIME DEFAULT CURRENT_TIMESTAMP")
+    assert len(c.sql("SELECT k FROM d.t WHERE added < now() + INTERVAL 1 DAY")["data"]) == 2
+
+    new = cluster(1, 1)
+    tide.run("tidegate", "backup", "create", "--all", "--url", c.address(), tmp_path / "backup")
+    tide.run("tidegate", "backup", "restore", "--all", "--url", new.address(), tmp_path / "backup")
+    assert new.load("t", b"1\n", {"label": "once"})["Status"] == "Label Already Exists"
+    assert new.scan("t", f"&columns=k&as_of={now_us()}") == keys(2)
+    assert new.scan("sessions", "&columns=k") == new.scan("events", "&columns=k") == [["1"]]
+    assert not is_reported(new)
+    # Without its TTL, a table can also be read in the old cluster.
+    c.sql("ALTER TABLE d.sessions SET ('row_ttl.seconds' = '0')")
+    assert c.scan("sessions", "&columns=k") == [["1"]]
+
+
+def test_clock_that_was_behind_loses_nothing(cluster):
+    c, clocks = start_with_clocks(cluster)
+    c.sql("INSERT INTO d.sessions (k) VALUES (1)")
+    before = load_row(c, 0)
+    clocks.set_all(-2)
+    assert c.scan("t", f"&as_of={before - 1}") == [] and not is_reported(c)
+    clocks.set_all(-YEAR)
+    assert scan_or_refusal(c, "sessions") == MISDATED
+    assert is_reported(c)
+    # The correction shows that this load can have happened at any time in three minutes.
+    load_row(c, 1)
+    clocks.set_all(180)
+    assert c.scan("sessions", "&columns=k") == [["1"]]
+    assert scan_or_refusal(c, "t", f"&as_of={now_us(60)}") == MISDATED
+    assert c.scan("t", f"&as_of={before - 1}") == []
+    assert c.scan("t", f"&as_of={now_us(180)}") == keys(2)
+    assert not is_reported(c)
+
+
+@pytest.mark.long
+def test_followers_refuse_misdated_times(cluster):
+    c, clocks = start_with_clocks(cluster, 3)
+    load_row(c, 0)
+    clocks.set_all(DAY)
+    c.load_eventually("t", b"1\n", {"label": "ahead"})
+    clocks.set_all(0)
+    now = now_us()
+    assert scan_or_refusal(c, "t", f"&as_of={now}&consistency=local") == MISDATED
+    c.wait_equal_states()
+    c.leader().kill()
+    assert scan_or_refusal(c, "t", f"&as_of={now}&consistency=local") == MISDATED
 
 
 def test_concurrent_loads_get_distinct_instants(cluster):

@@ -527,7 +527,9 @@ static void check_lease(const struct read *read, const struct msg_read_point_rep
             .cache = sim_coordinator_dispatch(read->readers->coordinators[i])->times.cache};
         int err =
             catalog_read_point(state, &times, &read->request, state->timestamp_us, &now, &msg);
-        if (times.missed == NULL &&
+        /* A lease cannot foresee that the clock will be set back. */
+        const bool is_misdated = err == TG_REFUSED && state->clock_spans.count > 0;
+        if (times.missed == NULL && !is_misdated &&
             (err != 0 || now.table != cached->table || now.version != cached->version ||
              now.ttl_us != cached->ttl_us || now.read_epoch != cached->read_epoch))
             sim_net_fail(read->readers->net,

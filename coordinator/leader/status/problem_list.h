@@ -81,6 +81,10 @@ PROBLEM(replicas_differ, CRITICAL, 0, "TidegateReplicasDiffer",
     "Replicas of these tables return different rows, and no majority agrees.",
     "Keep the logs, and follow the runbook to find the participant with the wrong rows.",
     "runbook.md#replicas-differ")
+PROBLEM(clock_behind_log, CRITICAL, 0, "TidegateClockBehindLog",
+    "The leader's clock is behind the time of the last commit: it was ahead earlier, or is behind now. Until it catches up, commits get wrong times, and reads as of a time and reads of tables with a row TTL are refused. No rows are lost.",
+    "Check the clocks of the coordinators, and correct them if they are wrong. If they are right, wait for as long as the metric tidegate_clock_behind_seconds says, or move to a new cluster with a backup. Do not set the clocks ahead.",
+    "runbook.md#the-clock-was-wrong")
 PROBLEM(coordinator_diverged, CRITICAL, 0, "",
     "These coordinators have applied other log entries than the leader, because coordinators were started from old copies of their directories. If one of them leads, tables, labels and grants may change.",
     "Stop the coordinator that was down while the others were restored, even if it is not listed here. Move its directory aside, and replace it as the runbook describes. The commits that only it has are lost.",

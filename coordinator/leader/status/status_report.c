@@ -116,6 +116,7 @@ static void judge_coordinators(struct report *report)
         leader |= node->id == facts->leader ? bit : 0;
     }
     add_if(report, facts->log_is_old, PROBLEM_log_is_old, down, NULL);
+    add_if(report, facts->clock_is_behind_log, PROBLEM_clock_behind_log, leader, NULL);
     add_if(report, facts->leader == 0, PROBLEM_no_leader, down, NULL);
     add_if(report, facts->leader != 0 && facts->leader != facts->self,
            PROBLEM_leader_not_responding, leader, NULL);

@@ -441,6 +441,9 @@ const struct status_facts *status_source_facts(struct status_source *source)
         facts->leader = coordinator_verdict_leader_of_others(context->peers,
                                                              clock_monotonic_us(context->clock));
     facts->log_is_old = consensus->log_check == LOG_OLD;
+    facts->clock_is_behind_log =
+        facts->leader == context->self &&
+        clock_is_behind(clock_wall_us(context->clock), state->timestamp_us);
     collect_coordinators(source, &state->coordinators);
     if (facts->leader != context->self) {
         facts->participant_count = 0;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Proposes the aborts that txn_sweeper selects, and lets load leases expire in an idle cluster. */
+/* Proposes the aborts that txn_sweeper selects. In an idle cluster, it also lets load leases expire, and
+ * the log record a clock that was set back. */
 #include "coordinator/leader/txn/sweep_daemon.h"
 
 #include <inttypes.h>
@@ -22,7 +23,8 @@ static void run(struct daemon *daemon)
 
     if (daemon->calls != NULL)
         return;
-    if (load_leases_have_expired(&daemon_state(daemon)->load_leases, daemon_elapsed_ms(daemon)))
+    if (load_leases_have_expired(&daemon_state(daemon)->load_leases, daemon_elapsed_ms(daemon)) ||
+        state_lacks_clock_change(daemon_state(daemon), clock_wall_us(daemon->context->clock)))
         daemon_barrier(daemon);
     txn_sweeper_plan(daemon_state(daemon), daemon->context->health, &options,
                      daemon_elapsed_ms(daemon), daemon_now_ms(daemon), &sweep);

@@ -27,6 +27,11 @@ int state_begin_batch(struct state *state, const struct batch_header *header)
         log_gaps_note(&state->gaps, (struct log_gap){state->timestamp_us, header->timestamp_us},
                       header->elapsed_delta_ms);
     }
+    clock_spans_advance(&state->clock_spans, &state->gaps,
+                        (struct clock_entry){.previous_us = state->timestamp_us,
+                                             .timestamp_us = header->timestamp_us,
+                                             .elapsed_delta_ms = header->elapsed_delta_ms,
+                                             .wall_us = header->wall_us});
     state->timestamp_us = header->timestamp_us;
     state->batch_next_us = header->timestamp_us;
     state->elapsed_ms += header->elapsed_delta_ms;

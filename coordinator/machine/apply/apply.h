@@ -40,6 +40,8 @@ struct batch_header {
     /* The leader's monotonic time since its previous batch (rule 9: timeouts use elapsed time). */
     uint64_t elapsed_delta_ms;
     uint32_t count; /* of commands */
+    /* The leader's wall clock if that is behind the timestamp (clock_spans.h), or else 0. */
+    uint64_t wall_us;
 };
 
 /* Advances the timestamp and elapsed time for a new batch. Returns TG_INVALID unless the timestamp

@@ -11,10 +11,13 @@ void batch_begin(const struct batch_header *header, struct buf *out)
 {
     TG_CHECK(out->len == 0);
     buf_append_u8(out, COMMAND_FORMAT);
-    buf_append(out, "\0\0\0", 3);
+    buf_append_u8(out, header->wall_us != 0);
+    buf_append(out, "\0\0", 2);
     buf_append_u32le(out, header->count);
     buf_append_u64le(out, header->timestamp_us);
     buf_append_u64le(out, header->elapsed_delta_ms);
+    if (header->wall_us != 0)
+        buf_append_u64le(out, header->wall_us);
 }
 
 void batch_end(struct buf *out)
@@ -30,14 +33,16 @@ int batch_decode_header(struct cursor *cursor, struct batch_header *header)
         cursor_fail(cursor, TG_UNSUPPORTED);
         return TG_UNSUPPORTED;
     }
-    for (int i = 0; i < 3; i++) {
+    const uint8_t has_wall = cursor_u8(cursor);
+    for (int i = 0; i < 2; i++) {
         if (cursor_u8(cursor) != 0)
             cursor_fail(cursor, TG_CORRUPT);
     }
     *header = (struct batch_header){.count = cursor_u32le(cursor)};
     header->timestamp_us = cursor_u64le(cursor);
     header->elapsed_delta_ms = cursor_u64le(cursor);
-    if (header->count > BATCH_COMMANDS_MAX)
+    header->wall_us = has_wall != 0 ? cursor_u64le(cursor) : 0;
+    if (header->count > BATCH_COMMANDS_MAX || has_wall != (header->wall_us != 0))
         cursor_fail(cursor, TG_CORRUPT);
     return cursor->err;
 }
@@ -102,8 +107,10 @@ int batch_apply(struct state *state, struct slice bytes, struct apply_result *re
         return tg_wrap(msg, fail_decode(err, msg), "could not decode a batch of %zu bytes",
                        bytes.len);
     *count = header.count;
-    if (header.timestamp_us == BATCH_TIMESTAMP_NEXT)
+    if (header.timestamp_us == BATCH_TIMESTAMP_NEXT) { /* its writer has read no clock */
         header.timestamp_us = state->timestamp_us + 1;
+        header.wall_us = state->clock_spans.wall_us;
+    }
     if (state_begin_batch(state, &header) != 0) {
         skip_batch(results, results_max, header.count, header.timestamp_us);
         return 0;

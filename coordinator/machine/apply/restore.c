@@ -128,7 +128,7 @@ static bool has_left_window(const struct state *state, const struct table *table
     one.list = &partition;
     one.count = 1;
     TG_CHECK_MEMORY(dynamic_policy_expired(&policy, &one, &(struct time_zone){.offset = 14 * 3600},
-                                           state->timestamp_us, &expired) == 0);
+                                           state_wall_us(state), &expired) == 0);
     const bool has_left = expired.count > 0;
     partition_map_close(&expired);
     return has_left;

@@ -56,7 +56,8 @@ static bool validate_header(void *record)
     F(ADDED(RECORD(id_skips)), txn_skips)                 \
     F(ADDED(UINT(uint64_t)), limits.label_reuse_ms)       \
     F(ADDED(UINT(uint64_t)), limits.old_labels_bytes_max) \
-    F(ADDED(RECORD(label_filter)), txns.old_labels)
+    F(ADDED(RECORD(label_filter)), txns.old_labels)       \
+    F(ADDED(RECORD(clock_spans)), clock_spans)
 static RECORD_DEFINE_AS(header_record, struct state, HEADER_FIELDS, .validate = validate_header);
 
 /* ---- Participants and coordinators: an array of a few fields, then one record per node ---- */

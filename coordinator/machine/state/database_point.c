@@ -73,7 +73,7 @@ static int resolve(const struct state *state, const struct read_bound *bound, ui
                        "a database has no versions; give a time, earliest or a token");
     if (*us > state->timestamp_us)
         return tg_fail(msg, TG_NOT_YET, "timestamp %" PRIu64 " us is not closed yet", *us);
-    return 0;
+    return clock_spans_check(&state->clock_spans, bound, msg);
 }
 
 static int resolve_range(const struct state *state, struct time_lookup *times,
@@ -244,7 +244,7 @@ static int add_table(const struct state *state, struct time_lookup *times,
     const int err =
         catalog_read_point(state, times, &message, state->timestamp_us, &entry->point, msg);
     if (entry->point.ttl_us != 0)
-        entry->point.ttl_us = reply->until_us;
+        entry->point.ttl_us = clock_spans_ttl_time(&state->clock_spans, reply->until_us);
     return err;
 }
 

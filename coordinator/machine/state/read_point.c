@@ -70,6 +70,29 @@ int table_check_name(const struct state *state, const struct table *table, uint6
                               table->name, us, msg);
 }
 
+/* Whether a read of the table can have returned `us` as its X-Tidegate-As-Of. */
+static bool is_time_of_table(const struct state *state, struct time_lookup *times,
+                             const struct table *table, uint64_t us)
+{
+    const struct savepoint *savepoint = savepoint_at_time(&table->retention, us);
+
+    if (us == table_name_reused_us(state, table) || (savepoint != NULL && us == savepoint->from_us))
+        return true;
+    const version_t version = lookup_version(times, table, us);
+    return version >= table->retention.horizon && lookup_time(times, table, version) == us;
+}
+
+/* Rule 35: a time that the log has misdated is refused. */
+static int check_clock(const struct state *state, struct time_lookup *times,
+                       const struct table *table, const struct read_bound *bound,
+                       struct tg_errmsg *msg)
+{
+    if (clock_spans_check(&state->clock_spans, bound, NULL) == 0 ||
+        is_time_of_table(state, times, table, bound->value))
+        return 0;
+    return clock_spans_check(&state->clock_spans, bound, msg);
+}
+
 /* Resolves one bound of a read to a version. A time before the table's creation is an error, except
  * as the lower bound of a change range, where it means "from the beginning". */
 static int resolve(const struct state *state, struct time_lookup *times, const struct table *table,
@@ -104,6 +127,8 @@ static int resolve(const struct state *state, struct time_lookup *times, const s
                            "timestamp %" PRIu64
                            " us is not closed yet: transactions may still complete at or before it",
                            bound.value);
+        if (check_clock(state, times, table, &bound, msg) != 0)
+            return TG_REFUSED;
         if (bound.value < table->created_us && !is_lower_end)
             return fail_before_creation(table, bound.value, msg);
         if (table_check_name(state, table, bound.value, msg) != 0)
@@ -176,10 +201,17 @@ int table_resolve_condition(const struct state *state, const struct table *table
                             struct tg_errmsg *msg)
 {
     const struct read_bound time = {.at = READ_TIME, .value = *number};
+    struct tg_errmsg reason = {0};
 
-    if (*number < TIME_TEXT_FIRST_US ||
-        table_resolve_bound(state, &(struct time_lookup){0}, table, time, number, NULL) == 0)
+    if (*number < TIME_TEXT_FIRST_US)
         return 0;
+    const int err =
+        table_resolve_bound(state, &(struct time_lookup){0}, table, time, number, &reason);
+    if (err == 0)
+        return 0;
+    if (err == TG_REFUSED)
+        return tg_fail(msg, TG_CONFLICT, "condition failed for table %s: %s", table->name,
+                       reason.text);
     return tg_fail(msg, TG_CONFLICT,
                    "condition failed: table %s was replaced since time %" PRIu64
                    ", or retains no version of that time; read the table again and retry",
@@ -239,7 +271,7 @@ static int resolve_after(const struct state *state, struct time_lookup *times,
         reply->after = reply->changes_after;
     else if (onward || !is_empty)
         err = resolve(state, times, table, after, onward, now_us, &reply->after, msg);
-    else if (after.at == READ_TIME)
+    else if (after.at == READ_TIME && (err = check_clock(state, times, table, &after, msg)) == 0)
         err = table_check_name(state, table, after.value, msg);
     if (err != 0 || !onward || reply->after >= reply->changes_after)
         return err;
@@ -579,10 +611,11 @@ int catalog_read_point(const struct state *state, struct time_lookup *times,
         times->missed == NULL && !message->with_changes && reply->schema.ttl.seconds == 0;
     const uint64_t time_us = lookup_time(times, table, reply->version);
     reply->time_us = times->missed == NULL ? time_us : 0;
+    const uint64_t read_us = message->bound.at == READ_TIME     ? message->bound.value
+                             : message->bound.at == READ_LATEST ? now_us
+                                                                : reply->time_us;
     if (reply->schema.ttl.seconds > 0)
-        reply->ttl_us = message->bound.at == READ_TIME     ? message->bound.value
-                        : message->bound.at == READ_LATEST ? now_us
-                                                           : reply->time_us;
+        reply->ttl_us = clock_spans_ttl_time(&state->clock_spans, read_us);
     return err != TG_NOMEM ? err : tg_fail(msg, err, "%s", tg_strerror(err));
 }
 

@@ -10,6 +10,7 @@
 /* Fills an initialized reply, except for its node addresses. The caller closes the reply, also on
  * error; msg_read.h lists the errors. now_us is the later of the wall clock and the last timestamp.
  * A time above the closed timestamp gives TG_NOT_YET: close it through the log and retry.
+ * A time at which the clock was wrong gives TG_REFUSED; see clock_spans.h.
  * After a miss of `times`, the result is meaningless unless the miss is optional. */
 int catalog_read_point(const struct state *state, struct time_lookup *times,
                        const struct msg_read_point *message, uint64_t now_us,

@@ -18,6 +18,7 @@
 #include "common/proto/log_point.h"
 #include "coordinator/machine/state/age_map.h"
 #include "coordinator/machine/state/catalog.h"
+#include "coordinator/machine/state/clock_spans.h"
 #include "coordinator/machine/state/coordinators.h"
 #include "coordinator/machine/state/id_skips.h"
 #include "coordinator/machine/state/jobs.h"
@@ -59,6 +60,7 @@ struct state {
     struct age_map ages;
     struct age_map txn_ages; /* maps elapsed time to transaction ids */
     struct log_gaps gaps;
+    struct clock_spans clock_spans;
     struct id_skips txn_skips;
     struct state_limits limits;
     struct participants participants;
@@ -102,6 +104,20 @@ static inline bool state_is_formed(const struct state *state)
 static inline bool state_has(const struct state *state, enum feature feature)
 {
     return level_has(state->feature_level, feature);
+}
+
+/* The leader's wall clock at the last entry. Unlike the timestamp, it can go back. */
+static inline uint64_t state_wall_us(const struct state *state)
+{
+    return clock_spans_is_open(&state->clock_spans) ? state->clock_spans.wall_us
+                                                    : state->timestamp_us;
+}
+
+/* Whether an entry of a leader with this wall clock would open or close a span of unreliable time. */
+static inline bool state_lacks_clock_change(const struct state *state, uint64_t wall_us)
+{
+    return state_has(state, FEATURE_CLOCK_SPANS) && clock_is_behind(wall_us, state->timestamp_us) !=
+                                                        clock_spans_is_open(&state->clock_spans);
 }
 
 /* The limits on new tablets and tables. Snapshots, planners, status queries and some commands visit

@@ -523,7 +523,7 @@ static void pin_end(const struct state *state, struct job_cursor *cursor)
     if (cursor->offset != JOB_OFFSET_END)
         return;
     cursor->offset = JOB_OFFSET_TIME;
-    cursor->time_ms = (int64_t)(state->timestamp_us / 1000);
+    cursor->time_ms = (int64_t)(state_wall_us(state) / 1000);
 }
 
 /* Turns a copy into what a restore imports. Returns false if the job has lost a table, or is a table job,

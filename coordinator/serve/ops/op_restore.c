@@ -45,7 +45,7 @@ int op_restore(struct op_call *call, struct tg_errmsg *msg)
                                             &command.restore.found_version, msg);
         if (times.missed != NULL)
             return op_await_times(call, &times);
-        if (err == TG_EXPIRED)
+        if (err == TG_EXPIRED || err == TG_REFUSED)
             return err;
         command.restore.found_table = err == 0 ? table->id : 0;
     }

@@ -67,7 +67,10 @@ static void grant_lease(struct dispatch_request *request, struct time_lookup *ti
     reply->last_us = reply->version < table->visible
                          ? lookup_time(times, table, reply->version + 1) - 1
                          : request->state->timestamp_us;
-    if (times->missed == NULL)
+    const bool has_refused_times =
+        ((const struct msg_read_point *)request->message)->bound.at == READ_TIME &&
+        clock_spans_find(&request->state->clock_spans, reply->time_us, reply->last_us) != NULL;
+    if (times->missed == NULL && !has_refused_times)
         reply->lease = consensus->ops->grant_read_lease(consensus);
 }
 
@@ -272,7 +275,8 @@ static void resolve_database(struct dispatch_request *request)
     for (uint32_t i = 0; i < reply->table_count; i++)
         add_point(request->state, &reply->tables[i].point, &found);
     if (found.count > 0 && may_be_stale(request)) {
-        message.bound = (struct read_bound){.at = READ_TIME, .value = found.first_us - 1};
+        message.bound =
+            (struct read_bound){.at = READ_TIME, .value = found.first_us - 1, .is_from_log = true};
         msg_read_database_reply_close(reply);
         if (catalog_database_point(request->state, &times, &message, reply, NULL) == 0 &&
             times.missed == NULL)
@@ -331,11 +335,23 @@ static bool depends_on_now(const struct dispatch_request *request)
            (table != NULL && !message->with_changes && may_have_expired(request, table));
 }
 
+/* Whether the read depends on a time, and this node's clock has been set back or has caught up since the
+ * last entry. A barrier records that, if the leader's clock agrees. */
+static bool awaits_clock_change(const struct dispatch_request *request)
+{
+    if (!state_lacks_clock_change(request->state, clock_wall_us(request->dispatch->clock)))
+        return false;
+    const struct table *table = find_table(request->state, request->message);
+
+    return latest_time(request->message) != 0 || (table != NULL && table->schema.ttl.seconds > 0);
+}
+
 static void handle(struct dispatch_request *request, void (*then)(struct dispatch_request *))
 {
     const struct consensus *consensus = request->dispatch->consensus;
     const struct msg_read_point *message = request->message;
-    bool needs_barrier = message->read_epoch > request->state->read_epoch ||
+    const bool awaits_clock = awaits_clock_change(request);
+    bool needs_barrier = awaits_clock || message->read_epoch > request->state->read_epoch ||
                          (!message->local && !reads_history(request->state, message));
     uint64_t closes_us = latest_time(message);
 
@@ -344,7 +360,8 @@ static void handle(struct dispatch_request *request, void (*then)(struct dispatc
     else if (closes_us > consensus->ops->now_us(consensus) + READ_AHEAD_US_MAX)
         dispatch_fail(request, TG_FUTURE,
                       TG_ERRMSG("requested time is more than 500 ms in the future"));
-    else if (needs_barrier && (closes_us > request->state->timestamp_us || depends_on_now(request)))
+    else if (needs_barrier &&
+             (awaits_clock || closes_us > request->state->timestamp_us || depends_on_now(request)))
         dispatch_barrier(request, closes_us, then);
     else if (needs_barrier)
         dispatch_read_barrier(request, then);

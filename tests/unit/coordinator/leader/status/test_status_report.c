@@ -95,6 +95,7 @@ static void expect_problems_of_nodes(void)
     CASE(c[1].has_wrong_clock = true, FINE " clock_skew");
     CASE(p[1].is_online = false, FINE " participant_down");
     CASE(f.log_is_old = true, "failing failing log_is_old");
+    CASE(f.clock_is_behind_log = true, FINE " clock_behind_log");
     CASE(c[1].has_diverged = true, FINE " coordinator_diverged");
     CASE((f.log_is_old = true, c[1].has_diverged = true), "failing failing log_is_old");
     CASE((f.log_is_old = true, c[2].is_online = false), "failing failing log_is_old");
