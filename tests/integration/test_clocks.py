@@ -253,8 +253,8 @@ def is_reported(c):
     return "clock_behind_log" in c.leader().get("/api/status").text()
 
 
-def start_with_clocks(cluster, coordinators=1):
-    c = cluster(coordinators, 1)
+def start_with_clocks(cluster, coordinators=1, participant=()):
+    c = cluster(coordinators, 1, participant=participant)
     clocks = Clocks(c)
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT", "UNIQUE")
@@ -326,6 +326,9 @@ def test_new_cluster_is_the_way_out_after_a_clock_was_ahead(cluster, tmp_path):
         assert MISDATED in c.sql(f"DELETE FROM d.{table} WHERE k = 1", fails=True)
     c.sql("ALTER TABLE d.t ADD COLUMN added DATETIME DEFAULT CURRENT_TIMESTAMP")
     assert len(c.sql("SELECT k FROM d.t WHERE added < now() + INTERVAL 1 DAY")["data"]) == 2
+    # What copies all rows does not ask which have expired.
+    tide.run("tidegate", "recluster", "d.events", "--buckets", "3", "--url", c.address())
+    wait_until("it is rebucketed", lambda: "BUCKETS 3" in str(c.sql("SHOW CREATE TABLE d.events")))
 
     new = cluster(1, 1)
     tide.run("tidegate", "backup", "create", "--all", "--url", c.address(), tmp_path / "backup")
@@ -337,6 +340,25 @@ def test_new_cluster_is_the_way_out_after_a_clock_was_ahead(cluster, tmp_path):
     # Without its TTL, a table can also be read in the old cluster.
     c.sql("ALTER TABLE d.sessions SET ('row_ttl.seconds' = '0')")
     assert c.scan("sessions", "&columns=k") == [["1"]]
+
+
+@pytest.mark.parquet
+@pytest.mark.long
+def test_export_continues_after_a_clock_was_ahead(cluster, tmp_path):
+    c, clocks = start_with_clocks(cluster, participant=[f"export_folders={tmp_path}"])
+
+    def export(*args):
+        return tide.run("tidegate", "export", *args, "--json", "--url", c.address())
+
+    def exported_rows():
+        result = json.loads(export("list", "d.t"))
+        return int(dict(zip((m["name"] for m in result["meta"]), result["data"][0]))["Rows"])
+
+    export("create", "d.t", f"{tmp_path}/t", "--property", "interval=1")
+    for k, offset in enumerate([YEAR, 0]):
+        clocks.set_all(offset)
+        load_row(c, k)
+        wait_until("the row is exported", lambda k=k: exported_rows() == k + 1)
 
 
 def test_clock_that_was_behind_loses_nothing(cluster):

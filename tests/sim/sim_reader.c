@@ -487,6 +487,11 @@ static bool pin(struct read *read)
 static void read_tablets(void *data)
 {
     struct read *read = data;
+    if (read->point.ttl_us == ROW_TTL_TIME_UNKNOWN && read->kind != READ_FOLLOW) {
+        read->readers->net->result->refused_reads++;
+        read_free(read);
+        return;
+    }
     if (!pin(read)) {
         read->readers->net->result->stale_points++;
         read_free(read);
@@ -528,7 +533,8 @@ static void check_lease(const struct read *read, const struct msg_read_point_rep
         int err =
             catalog_read_point(state, &times, &read->request, state->timestamp_us, &now, &msg);
         /* A lease cannot foresee that the clock will be set back. */
-        const bool is_misdated = err == TG_REFUSED && state->clock_spans.count > 0;
+        const bool is_misdated = state->clock_spans.count > 0 &&
+                                 (err == TG_REFUSED || now.ttl_us == ROW_TTL_TIME_UNKNOWN);
         if (times.missed == NULL && !is_misdated &&
             (err != 0 || now.table != cached->table || now.version != cached->version ||
              now.ttl_us != cached->ttl_us || now.read_epoch != cached->read_epoch))

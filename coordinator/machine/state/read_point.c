@@ -611,11 +611,12 @@ int catalog_read_point(const struct state *state, struct time_lookup *times,
         times->missed == NULL && !message->with_changes && reply->schema.ttl.seconds == 0;
     const uint64_t time_us = lookup_time(times, table, reply->version);
     reply->time_us = times->missed == NULL ? time_us : 0;
-    const uint64_t read_us = message->bound.at == READ_TIME     ? message->bound.value
-                             : message->bound.at == READ_LATEST ? now_us
-                                                                : reply->time_us;
     if (reply->schema.ttl.seconds > 0)
-        reply->ttl_us = clock_spans_ttl_time(&state->clock_spans, read_us);
+        reply->ttl_us = message->bound.at == READ_TIME     ? message->bound.value
+                        : message->bound.at == READ_LATEST ? now_us
+                                                           : reply->time_us;
+    if (reply->ttl_us != 0)
+        reply->ttl_us = clock_spans_ttl_time(&state->clock_spans, reply->ttl_us);
     return err != TG_NOMEM ? err : tg_fail(msg, err, "%s", tg_strerror(err));
 }
 
