@@ -173,6 +173,14 @@ groups:
           summary: A transaction has been open for over 30 minutes.
           runbook: docs/operate/monitoring.md#tidegatetransactionstuck
 
+      - alert: TidegatePrecommitExpired
+        expr: max by (cluster) (tidegate_precommits_expired) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A precommitted load expired before its commit, so a table may lack rows.
+          runbook: docs/operate/monitoring.md#tidegateprecommitexpired
+
       - alert: TidegatePublishStuck
         expr: max by (cluster) (tidegate_transaction_unpublished_seconds) > 60
         for: 2m

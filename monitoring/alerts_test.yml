@@ -245,6 +245,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_precommits_expired{cluster="bad"}
+        values: 0+0x10 1+0x50
+      - series: tidegate_precommits_expired{cluster="good"}
+        values: 1+0x10 0+0x50
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegatePrecommitExpired", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_transaction_unpublished_seconds{cluster="bad"}
         values: 0+60x60
       - series: tidegate_transaction_unpublished_seconds{cluster="good"}

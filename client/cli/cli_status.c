@@ -27,6 +27,24 @@ static void print_liveness(const char *title, const struct json_value *nodes)
     printf("%-14s%u of %zu running", title, alive, json_value_count(nodes));
 }
 
+/* Prints " (NAME, label LABEL, DETAIL)", without the parts that the item lacks. */
+static void print_particulars(const struct json_value *item)
+{
+    const bool has_name = json_value_get(item, "name") != NULL;
+    const bool has_detail = json_value_get(item, "detail") != NULL;
+
+    if (!has_name && !has_detail)
+        return;
+    printf(" (");
+    if (has_name)
+        printf("%.*s", MEMBER(item, "name"));
+    if (json_value_get(item, "label") != NULL)
+        printf(", label %.*s", MEMBER(item, "label"));
+    if (has_detail)
+        printf("%s%.*s", has_name ? ", " : "", MEMBER(item, "detail"));
+    putchar(')');
+}
+
 static void print_finding(const struct json_value *problem, const char *indent)
 {
     const uint64_t left_off = client_json_uint(problem, "tables_left_off");
@@ -37,8 +55,7 @@ static void print_finding(const struct json_value *problem, const char *indent)
     JSON_FOR_EACH (item, json_value_get(problem, "tables")) {
         printf("%s%s%.*s.%.*s", count == 0 ? indent : "", count == 0 ? "  Tables: " : ", ",
                MEMBER(item, "db"), MEMBER(item, "table"));
-        if (json_value_get(item, "name") != NULL)
-            printf(" (%.*s)", MEMBER(item, "name"));
+        print_particulars(item);
         count++;
     }
     if (left_off > 0)

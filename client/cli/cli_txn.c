@@ -12,6 +12,7 @@ struct txn_call {
     const char *label;
     const char *txn;
     const char *timeout;
+    bool all;
     struct cli_condition condition;
 };
 
@@ -78,9 +79,25 @@ static int run_state(const struct cli_connect *connect, const char *label)
     return cli_call(connect, "GET", &target, print_state);
 }
 
+static void print_dismissed(const struct json_value *data)
+{
+    printf("dismissed; expired precommits left in the database: %.*s\n", MEMBER(data, "remaining"));
+}
+
+static int run_dismiss(const struct cli_connect *connect, const struct txn_call *call)
+{
+    struct buf target = BUF_INIT;
+
+    client_target(&target, connect->db, NULL, "_dismiss");
+    cli_parameter(&target, "txn", call->txn);
+    cli_parameter(&target, "all", call->all ? "true" : NULL);
+    return cli_call(connect, "POST", &target, print_dismissed);
+}
+
 static bool is_operation(const char *word)
 {
-    static const char *const operations[] = {"begin", "precommit", "commit", "abort", "state"};
+    static const char *const operations[] = {"begin", "precommit", "commit",
+                                             "abort", "state",     "dismiss"};
 
     for (size_t i = 0; i < sizeof operations / sizeof operations[0]; i++)
         if (strcmp(word, operations[i]) == 0)
@@ -96,14 +113,16 @@ int cli_txn(int argc, char **argv)
         CLI_CONNECT_TABLE(connect),
         {"label", 'l', CLI_TEXT, &call.label, 0, "TEXT", "the transaction's label"},
         {"txn", 0, CLI_TEXT, &call.txn, 0, "ID", "the transaction's ID"},
+        {"all", 0, CLI_BOOL, &call.all, 0, NULL, "dismiss: all expired precommits of the database"},
         CLI_CONDITION_TABLE(call.condition),
         {"timeout", 0, CLI_TEXT, &call.timeout, 0, "SECONDS",
          "begin: abort unless precommitted or committed within this time"}};
     const struct cli_usage usage = {
-        "tidegate txn begin|precommit|commit|abort|state --db NAME [--label TEXT|--txn ID]",
+        "tidegate txn begin|precommit|commit|abort|state|dismiss --db NAME [--label TEXT|--txn ID]",
         "Applies an operation to a transaction and prints the response. state needs a\n"
         "coordinator and prints UNKNOWN, PREPARE, PRECOMMITTED, COMMITTED, VISIBLE or ABORTED.\n"
-        "Repeating a commit succeeds.",
+        "Repeating a commit succeeds. dismiss needs a coordinator and --txn or --all, and removes\n"
+        "an expired precommit from the status.",
         flags, sizeof flags / sizeof flags[0]};
     struct client *client;
     struct cli_args args;
@@ -115,9 +134,17 @@ int cli_txn(int argc, char **argv)
         return cli_usage_error(&usage, "unexpected argument '%s'; pass a label with --label",
                                args.items[1]);
     if (args.count != 1 || !is_operation(args.items[0]))
-        return cli_usage_error(&usage, "expected begin, precommit, commit, abort or state");
+        return cli_usage_error(&usage,
+                               "expected begin, precommit, commit, abort, state or dismiss");
     if (connect.db[0] == '\0')
         return cli_usage_error(&usage, "--db is required");
+    const bool dismisses = strcmp(args.items[0], "dismiss") == 0;
+    if (dismisses && (call.label != NULL || call.all == (call.txn != NULL)))
+        return cli_usage_error(&usage, "dismiss needs either --txn or --all");
+    if (dismisses)
+        return run_dismiss(&connect, &call);
+    if (call.all)
+        return cli_usage_error(&usage, "--all is only for dismiss");
     bool state = strcmp(args.items[0], "state") == 0;
     if (call.label == NULL && (state || call.txn == NULL))
         return cli_usage_error(&usage,

@@ -26,6 +26,10 @@ enum feature {
     FEATURE_CLOCK_SPANS = 4,
     /* The errors that a failed rebucketing stores in the state say what their remedies cost. */
     FEATURE_REWORDED_ERRORS = 4,
+    /* The state lists the precommitted loads that a timeout has discarded. */
+    FEATURE_EXPIRED_PRECOMMITS = 4,
+    /* A rebucketing waits for a checkpoint before it holds loads back. */
+    FEATURE_REBUCKET_WAITING = 4,
 };
 
 /* Whether a cluster at `level` has the feature. A participant passes the level from a response of

@@ -294,6 +294,16 @@ OPERATION(PURGE_ALL, 62, step, op_purge_all, .need = PRIV_ADMIN,
     .command = "purge all",
     .columns = {{"Purged", "purged", RESULT_TEXT}}, .line = "{purged}: purged")
 
+/* ---- Transactions ---- */
+
+/* `tidegate txn dismiss` sends it. */
+OPERATION(TXN_DISMISS, 128, step, op_dismiss_expired, .need = PRIV_LOAD,
+    .method = "POST", .path = "/api/{db}/_dismiss",
+    .parameters = {
+        {"txn", NULL, OP_NUMBER, .rule = OP_ONE_OF, .min = 1, .max = INT64_MAX},
+        {"all", NULL, OP_SWITCH, .rule = OP_ONE_OF}},
+    .columns = {{NULL, "remaining", RESULT_NUMBER}})
+
 /* ---- Layout ---- */
 
 OPERATION(CLUSTERING, 21, step, op_cluster, .need = PRIV_ALTER,

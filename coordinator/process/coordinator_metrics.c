@@ -244,6 +244,20 @@ static void set_transaction_metrics(const struct coordinator *c, const struct st
     }
 }
 
+/* Only the leader's elapsed time advances while the cluster is idle. */
+static uint64_t count_expired_precommits(const struct consensus *consensus)
+{
+    uint64_t count = 0;
+
+    if (!consensus_is_leader(consensus))
+        return 0;
+    for (const struct database *db = consensus_state(consensus)->catalog.databases; db != NULL;
+         db = db->hh.next)
+        count += expired_precommits_count(&db->expired_precommits,
+                                          consensus->ops->elapsed_ms(consensus));
+    return count;
+}
+
 static void set_limit_metrics(const struct state *state, uint64_t bytes_max)
 {
 #define LIMIT_LABEL(name) {"limit", #name},
@@ -288,6 +302,10 @@ void coordinator_metrics_refresh(void *data)
                       "1 if the log lacks commits that participants have seen",
                       c->core.dispatch.consensus->log_check == LOG_OLD);
     set_transaction_metrics(c, state);
+    metrics_set_gauge(
+        "tidegate_precommits_expired",
+        "precommits with rows that expired in the last seven days, unless dismissed (leader only)",
+        count_expired_precommits(c->core.dispatch.consensus));
     set_limit_metrics(state, c->options->state_memory_max);
     metrics_set_gauge("tidegate_state_limit_bytes", "the option state_memory_max",
                       c->options->state_memory_max);

@@ -104,8 +104,9 @@ const struct config_option coordinator_option_table[] = {
            "recycle bin off. The leader's value at the time of the drop applies.",
            NULL),
 
-    NUMBER(precommit_timeout_s, 1, 31536000, "3600",
-           "Seconds before a precommitted transaction is aborted unless it is committed.",
+    NUMBER(precommit_timeout_s, 1, 31536000, "345600",
+           "Seconds before a precommitted transaction is aborted unless it is committed, which "
+           "discards its rows. The leader's value applies.",
            "Transactions"),
     NUMBER(
         label_keep_s, 43200, 31536000, "43200",

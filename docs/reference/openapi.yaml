@@ -262,6 +262,32 @@ paths:
                           - $ref: '#/components/schemas/Message'
         default: {$ref: '#/components/responses/Error'}
 
+  /api/{db}/_dismiss:
+    post:
+      operationId: dismissExpiredPrecommits
+      tags: [Loads]
+      summary: Remove expired precommits from the status
+      description: Give either `txn` or `all`.
+      x-requires: [LOAD_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - {name: txn, in: query, description: The id of one transaction, schema: {type: integer, format: int64, minimum: 1}}
+        - {name: all, in: query, description: All of the database, schema: {type: boolean}, example: true}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        type: object
+                        properties:
+                          remaining: {type: integer, format: int64, description: Those of the database that are still reported}
+        default: {$ref: '#/components/responses/Error'}
+
   /api/{db}/_cancel:
     post:
       operationId: cancelLoad
@@ -3146,6 +3172,8 @@ components:
               db: {type: string}
               table: {type: string}
               name: {type: string, description: Of the transaction or job that has the problem}
+              label: {type: string, description: Of the transaction}
+              detail: {type: string, description: 'For people, such as when the transaction expires'}
         tables_left_off: {type: integer, format: int64}
     Cluster:
       type: object

@@ -248,7 +248,7 @@ def test_conflict_fails_the_second_precommit(c, first, second, is_explicit):
     c.load_ok(table := create(c), lines(change("c", 1)), ENVELOPE)
     headers = ENVELOPE | {"two_phase_commit": "true"}
     txn = c.load_ok(table, lines(change(first, 1, 5)), headers)["TxnId"]
-    body, error = lines(change(second, 1, 6)), f"precommitted transaction {txn}"
+    body, error = lines(change(second, 1, 6)), f"--db d --txn {txn})"
     if is_explicit:
         other = begin(c)
         c.load_ok(table, body, headers | {"txn_id": other})
@@ -311,7 +311,7 @@ def test_leased_delete_conflicts_with_a_precommit(cluster):
     for two_phase in "false", "true":
         tide.wait_until("a load uses a lease", uses_lease)
         response = c.load(table, "1\tv\t0", {"merge_type": "DELETE", "two_phase_commit": two_phase})
-        tide.assert_load_failed(response, f"precommitted transaction {txn}")
+        tide.assert_load_failed(response, f"--db d --txn {txn})")
     c.commit(txn)
     assert rows_of(c, table) == [[1, "v", 5]]
 

@@ -7,6 +7,7 @@ import itertools
 import json
 import signal
 import threading
+import time
 
 import pytest
 
@@ -61,7 +62,7 @@ def rebucket_until(c, txn, table="t"):
     post(c, "_cluster?buckets=3&wait_ms=0", table)
     reason = f"waits for transaction [{txn}]"
     wait_until(
-        reason, lambda: reason in [i.get("reason") for i in instants(c, "clustering", table)]
+        reason, lambda: any(reason in i.get("reason", "") for i in instants(c, "clustering", table))
     )
 
 
@@ -402,6 +403,69 @@ def test_rebucketing_finishes_beside_continuous_loads(cluster, clients, partitio
             client.result()
     assert sorted(int(k) for _, k in c.scan("t")) == list(range(next(keys)))
     assert not instants(c, "rollback")
+
+
+def waiting_rebucketing(c):
+    problems = c.status("/api/status")["problems"]
+    return next((p for p in problems if p["name"] == "rebucketing_waiting"), None)
+
+
+def test_rebucketing_holds_no_loads_for_a_precommit(cluster):
+    c = start(cluster)
+    c.create_table("t", "k INT")
+    txn = c.precommit("t", "1\n", {"label": "left"})
+    rebucket_until(c, txn)
+    problem = wait_until("the status names it", lambda: waiting_rebucketing(c))
+    assert f"tidegate txn abort --db d --txn {txn}" in problem["action"]
+    (table,) = problem["tables"]
+    assert table["label"] == "left" and table["detail"].startswith("precommitted, expires in 95 h")
+    c.load_ok("t", "2\n")
+    assert waiting_rebucketing(c)
+    c.commit(txn)
+    wait_idle(c, "t")
+    assert buckets(c) == [3] and c.read("t") == ["1", "2"]
+
+
+@pytest.mark.slow
+def test_rebucketing_finishes_beside_checkpoints_a_minute_apart(cluster):
+    """Four subtasks send their rows at the start of each interval, beside a client with short loads."""
+    c = start(cluster)
+    c.create_table("t", "k INT, v STRING")
+    keys = itertools.count()
+
+    def subtask(checkpoint):
+        def body():
+            yield "".join(f"{next(keys)}\t{'x' * 1000}\n" for _ in range(500)).encode()
+            checkpoint.wait()
+
+        return c.precommit("t", body(), timeout=600)
+
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+
+        def begin_interval():
+            checkpoint = threading.Event()
+            return checkpoint, [pool.submit(subtask, checkpoint) for _ in range(4)]
+
+        checkpoint, loads = begin_interval()
+        try:
+            wait_until("all are open", lambda: c.leader().metric("tidegate_transactions_open") == 4)
+            post(c, "_cluster?buckets=3&wait_ms=0")
+            for _ in range(2):
+                end = time.monotonic() + 60
+                while time.monotonic() < end and buckets(c) != [3]:
+                    c.load_ok("t", f"{next(keys)}\tshort\n")
+                    time.sleep(1)
+                checkpoint.set()
+                txns = [load.result() for load in loads]
+                checkpoint, loads = begin_interval()
+                for txn in txns:
+                    c.commit(txn)
+            wait_until("it has ended", lambda: buckets(c) == [3], 20)
+        finally:
+            checkpoint.set()
+        for load in loads:
+            c.commit(load.result())
+    assert sorted(int(k) for k, _ in c.scan("t")) == list(range(next(keys)))
 
 
 @pytest.mark.slow

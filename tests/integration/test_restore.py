@@ -133,7 +133,8 @@ def test_partitions_return(cluster):
     c.sql("ALTER TABLE d.t ADD PARTITION wide VALUES LESS THAN (50)")
     c.load_ok("t", b"12\n")
     txn = c.load_ok("t", b"40\n", {"two_phase_commit": "true"})["TxnId"]
-    assert f"[{txn}] has precommitted rows" in post(c, "_restore?version=1").text()
+    error = post(c, "_restore?version=1").text()
+    assert f"transaction [{txn}]" in error and "has precommitted rows" in error
     assert restore(c, "version=1&force=true") == 4
     assert "was dropped" in c.end_txn(txn, "commit")["msg"]
     c.end_txn(txn, "abort")

@@ -46,6 +46,120 @@ def commit_unless_expired(c, table, txn, since, rows):
     assert c.read(table) == rows
 
 
+def assert_commit_fails_as_expired(c, txn, label):
+    """Old connectors take any status but Fail for success."""
+    for target in {"label": label}, {"txn_id": str(txn)}:
+        response = c.two_phase({"txn_operation": "commit", **target})
+        assert f"transaction [{txn}] {EXPIRED}" in response["msg"]
+        assert "its rows were discarded" in response["msg"] and response["status"] == "Fail"
+
+
+def expired_precommits(c):
+    """The table and label of each, according to the status."""
+    problems = {p["name"]: p for p in c.status("/api/status")["problems"]}
+    tables = problems.get("precommit_expired", {}).get("tables", [])
+    return [f"{t['db']}.{t['table']} {t['label']}" for t in tables]
+
+
+def test_precommit_lasts_four_days_by_default():
+    text = tide.run("tidegate-coordinator", "--print-example-config")
+    assert "precommit_timeout_s = 345600" in text
+
+
+@pytest.mark.long
+def test_expired_precommit_is_reported(cluster):
+    c = cluster(3, 1, coordinator=["precommit_timeout_s=1", "archive_after_s=0"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    first = c.precommit("t", "1\n", {"label": "first"})
+    c.precommit("t", "", {"label": "empty"})
+    c.precommit("t", "2\n", {"label": "second"})
+    c.wait_load_state("second", "ABORTED")
+    tide.wait_until("it is reported", lambda: expired_precommits(c) == ["d.t first", "d.t second"])
+    leader = c.leader()
+    tide.wait_until(
+        "all are archived", lambda: leader.metric("tidegate_transactions_archived_total") == 3
+    )
+    assert any(f"precommit_expired txn={first} " in node.log() for node in c.coordinators)
+
+    for node in c.coordinators:
+        node.kill()
+    c.tool("start")
+    assert_commit_fails_as_expired(c, first, "first")
+    assert expired_precommits(c) == ["d.t first", "d.t second"]
+    assert c.leader().metric("tidegate_precommits_expired") == 2
+
+    def tidegate(*args, status=0):
+        return tide.run("tidegate", *args, "--url", c.address(), status=status)
+
+    report = tidegate("status", status=4)
+    assert f"d.t ({first}, label first, 1 row, expired 0 h ago)" in report
+    dismiss = ["txn", "dismiss", "--db", "d", "--txn", str(first)]
+    assert " ".join(dismiss) in report
+    assert "left in the database: 1" in tidegate(*dismiss)
+    tide.wait_until("one is left", lambda: expired_precommits(c) == ["d.t second"])
+    assert "not an expired precommit" in tidegate(*dismiss, status=1)
+    tidegate("txn", "dismiss", "--db", "d", "--all")
+    tide.wait_until("none is left", lambda: not expired_precommits(c))
+    assert c.leader().metric("tidegate_precommits_expired") == 0
+
+
+def test_refusals_name_the_precommit_and_its_abort(c):
+    c.create_table("summed", "k INT, n INT SUM", key="AGGREGATE")
+    c.create_table("spare", "k INT, n INT SUM", key="AGGREGATE")
+    c.sql(
+        "CREATE TABLE d.parts (k INT NOT NULL) PARTITION BY LIST(k) "
+        "(PARTITION a VALUES IN (1)) DISTRIBUTED BY HASH(k) BUCKETS 1"
+    )
+    c.load_ok("parts", "1\n")
+    c.load_ok("parts", "1\n")
+    c.sql("ALTER TABLE d.parts ADD PARTITION b VALUES IN (2)")
+    txn = c.begin("waited-for")
+    c.precommit("summed", "1\t1\n", {"txn_id": str(txn)})
+    c.precommit("parts", "2\n", {"txn_id": str(txn)})
+    assert c.end_txn(txn, "precommit")["status"] == "Success"
+    for statement in (
+        "DROP TABLE d.summed",
+        "ALTER TABLE d.summed REPLACE WITH TABLE spare",
+        "ALTER TABLE d.summed MODIFY COLUMN n BIGINT SUM",
+        "ALTER TABLE d.parts DROP PARTITION b",
+        "RESTORE TABLE d.parts VERSION 1",
+    ):
+        error = str(c.sql(statement, fails=True))
+        assert f"[{txn}] with label waited-for" in error, statement
+        assert f"tidegate txn abort --db d --txn {txn}" in error, statement
+    c.commit(txn)
+
+
+@pytest.mark.long
+def test_abandoned_precommit_stops_no_maintenance(cluster):
+    """It holds txn_low_water back, so everything after it must be collected without that mark."""
+    c = cluster(1, 1, ["archive_after_s=0", "clean_interval_ms=50"], ["heartbeat_ms=50"])
+    coordinator, participant = c.nodes()
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    abandoned = c.precommit("t", "0\n")
+    for k in 1, 2, 3:
+        c.load_ok("t", f"{k}\n")
+    aborted = c.precommit("t", "4\n")
+    participant.kill()  # so that it misses the abort
+    assert c.end_txn(aborted, "abort")["status"] == "Success"
+    participant.start()
+    tide.wait_until(
+        "the others are archived",
+        lambda: coordinator.metric("tidegate_transactions_archived_total") == 4,
+    )
+    tide.wait_until(
+        "only its rows are staged", lambda: participant.metric("tidegate_staged_transactions") == 1
+    )
+    assert tide.request(c.address(), "POST", "/api/d/t/_clean?keep=1").status == 200
+    tide.wait_until(
+        "old versions expire", lambda: participant.get("/api/d/t/_scan?version=2").status == 410
+    )
+    c.commit(abandoned)
+    assert c.read("t") == ["0", "1", "2", "3"]
+
+
 def test_precommit_expires(expiring):
     c = expiring
     c.create_table("expires", "k INT")
@@ -54,8 +168,7 @@ def test_precommit_expires(expiring):
     assert c.read("expires") == []
     c.wait_load_state("a", "ABORTED")
     assert time.monotonic() >= since + EXPIRY_S
-    response = c.end_txn(txn, "commit")
-    assert response["status"] == "ANALYSIS_ERROR" and EXPIRED in response["msg"]
+    assert_commit_fails_as_expired(c, txn, "a")
     assert c.read("expires") == []
     since = time.monotonic()
     commit_unless_expired(c, "expires", c.precommit("expires", "1\n", {"label": "a"}), since, ["1"])

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/leader/health/bucket_plan.h"
+#include "coordinator/machine/state/partitions.h"
 
 enum { COMMAND_PARTITIONS = 1000 /* fit in a log entry; the rest wait for the next round */ };
 
@@ -30,6 +31,31 @@ static void emit_partitions(struct command *command, struct partition_map *parti
     partition_map_close(partitions);
 }
 
+/* Emits the drops of the expired partitions, and takes ownership of those. A partition with precommitted
+ * rows fails its whole command, so all such partitions get a separate one, whose refusal is logged. */
+static void emit_drops(const struct state *state, const struct table *table,
+                       struct command *command, struct partition_map *expired, clean_emit *emit,
+                       void *data)
+{
+    const struct txn *precommitted[PARTITIONS_MAX] = {0};
+    struct partition_map droppable = partition_map_like(expired),
+                         kept = partition_map_like(expired);
+
+    if (expired->count > 0)
+        partitions_open_txns(state, table, true, precommitted);
+    for (uint32_t i = 0; i < expired->count; i++) {
+        const struct partition *partition =
+            partition_by_id(&table->partitions, expired->list[i].id);
+        const bool is_kept = precommitted[partition - table->partitions.list] != NULL;
+
+        TG_CHECK_MEMORY(partition_map_append(is_kept ? &kept : &droppable, &expired->list[i]) !=
+                        NULL);
+    }
+    partition_map_close(expired);
+    emit_partitions(command, &droppable, emit, data);
+    emit_partitions(command, &kept, emit, data);
+}
+
 void partition_plan(const struct clean_view *view, const struct table *table,
                     const struct dynamic_policy *policy, const struct time_zone *zone,
                     uint64_t wall_us, clean_emit *emit, void *data)
@@ -48,7 +74,7 @@ void partition_plan(const struct clean_view *view, const struct table *table,
                     0);
     TG_CHECK_MEMORY(dynamic_policy_missing(policy, &table->partitions, zone, wall_us, &missing) ==
                     0);
-    emit_partitions(&command, &expired, emit, data);
+    emit_drops(view->state, table, &command, &expired, emit, data);
     command.type = COMMAND_PARTITION_ADD;
     command.partitions.recycle_s = 0;
     command.partitions.candidate_count =

@@ -7,7 +7,8 @@
  * "critical". A node that raises the alarm has the problem. The alert is its counterpart in
  * monitoring/alerts.yml. {db}, {table} and {name} stand for the first affected table and its
  * transaction or job, {participant} for the participant ("ID" if there are several), and {replicas} for the
- * highest possible replication_num. {buckets} gives the flags of a rebucketing.
+ * highest possible replication_num. {buckets} gives the flags of a rebucketing, and {txn} the flag
+ * that selects the first transaction, or all if that has no id.
  * Each user of this list defines PROBLEM and includes the file, which therefore
  * has no guard.
  *
@@ -237,10 +238,18 @@ PROBLEM(loads_delayed, WARNING, ALARM_LOADS_DELAYED, "TidegateLoadsDelayed",
     "Loads were delayed or refused in the last two minutes, because compaction or archiving cannot keep up.",
     "Send fewer loads or less data, or add participants.",
     "tuning.md#back-pressure")
+PROBLEM(precommit_expired, WARNING, 0, "TidegatePrecommitExpired",
+    "These loads were precommitted but never committed, so their rows were discarded. The rows are lost if a job had checkpointed them. Kafka Connect leaves harmless ones behind when a task restarts.",
+    "Compare each table with its source, and load what is missing. The warning ends after seven days. To end it now: `tidegate txn dismiss --db {db} {txn}`",
+    "monitoring.md#tidegateprecommitexpired")
 PROBLEM(transaction_stuck, WARNING, 0, "TidegateTransactionStuck",
     "These transactions have been open for over 30 minutes.",
-    "Restart the job that owns each. An abort discards its rows, and a job that has checkpointed them does not send them again. Only if no job will commit it: `tidegate txn abort --db {db} --txn {name}`",
+    "Restart the job that owns each before it expires. An expiry or an abort discards its rows, and a job that has checkpointed them does not send them again. Only if no job will commit it: `tidegate txn abort --db {db} --txn {name}`",
     "monitoring.md#tidegatetransactionstuck")
+PROBLEM(rebucketing_waiting, WARNING, 0, "",
+    "The rebucketing of these tables waits for a transaction. Loads are not held back meanwhile.",
+    "It continues at the next checkpoint of a running job. Restart a job that has stopped. An abort discards the transaction's rows, so only if no job will commit it: `tidegate txn abort --db {db} --txn {name}`",
+    "monitoring.md#a-rebucketing-waits")
 PROBLEM(routine_load_paused, WARNING, 0, "TidegateRoutineLoadPaused",
     "An error has paused these Routine Loads.",
     "`SHOW ROUTINE LOAD FOR {db}.{name}` has the reason. Correct it, then: `RESUME ROUTINE LOAD FOR {db}.{name}`",

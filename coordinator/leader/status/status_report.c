@@ -189,6 +189,8 @@ static void judge_object(struct report *report, const struct object_facts *objec
     add_object_if(report, object->unpublished_s > STATUS_UNPUBLISHED_S, PROBLEM_publish_stuck,
                   object, NULL);
     add_object_if(report, object->open_s > STATUS_OPEN_S, PROBLEM_transaction_stuck, object, NULL);
+    add_object_if(report, object->has_expired, PROBLEM_precommit_expired, object, NULL);
+    add_object_if(report, object->blocks_rebucketing, PROBLEM_rebucketing_waiting, object, NULL);
     add_object_if(report, object->is_paused, PROBLEM_routine_load_paused, object, NULL);
     add_object_if(report, object->is_retrying, PROBLEM_routine_load_retrying, object, NULL);
     add_object_if(report, object->is_lossy, PROBLEM_routine_load_losing_values, object, NULL);
@@ -411,6 +413,9 @@ static void append_action(const struct report *report, enum problem_kind kind, s
             buf_printf(out, "--partition %s --buckets %u", object->partition, object->buckets);
         else if (strcmp(name, "table") == 0)
             buf_append_str(out, object->table);
+        else if (strcmp(name, "txn") == 0)
+            buf_printf(out, "%s%s", object->name != NULL ? "--txn " : "--all",
+                       object->name != NULL ? object->name : "");
         else
             buf_append_str(out, strcmp(name, "db") == 0 ? object->db : object->name);
     }
@@ -541,6 +546,10 @@ static void print_problem(const struct report *report, enum problem_kind kind,
         json_member_str(out, "table", problem->objects[i]->table);
         if (problem->objects[i]->name != NULL)
             json_member_str(out, "name", problem->objects[i]->name);
+        if (problem->objects[i]->label != NULL)
+            json_member_str(out, "label", problem->objects[i]->label);
+        if (problem->objects[i]->detail != NULL)
+            json_member_str(out, "detail", problem->objects[i]->detail);
         json_writer_object_end(out);
     }
     json_writer_array_end(out);
@@ -609,13 +618,25 @@ static void append_node(const char *role, const struct node_facts *node, const c
                node->http, condition);
 }
 
+/* Appends " (NAME, label LABEL, DETAIL)", without the parts that the object lacks. */
+static void append_particulars(const struct object_facts *object, struct buf *out)
+{
+    if (object->name == NULL && object->detail == NULL)
+        return;
+    buf_printf(out, " (%s", object->name != NULL ? object->name : "");
+    if (object->label != NULL)
+        buf_printf(out, ", label %s", object->label);
+    if (object->detail != NULL)
+        buf_printf(out, "%s%s", object->name != NULL ? ", " : "", object->detail);
+    buf_append_str(out, ")");
+}
+
 static void append_objects(const struct problem *problem, struct buf *out)
 {
     for (uint64_t i = 0; i < MIN(problem->object_count, OBJECTS_LISTED); i++) {
         buf_printf(out, "%s%s.%s", i > 0 ? ", " : "", problem->objects[i]->db,
                    problem->objects[i]->table);
-        if (problem->objects[i]->name != NULL)
-            buf_printf(out, " (%s)", problem->objects[i]->name);
+        append_particulars(problem->objects[i], out);
     }
     if (problem->object_count > OBJECTS_LISTED)
         buf_printf(out, " and %" PRIu64 " more", problem->object_count - OBJECTS_LISTED);

@@ -29,8 +29,11 @@ enum {
 
 static void clear_objects(struct status_source *source)
 {
-    for (size_t i = 0; i < source->facts.object_count; i++)
+    for (size_t i = 0; i < source->facts.object_count; i++) {
         free(source->facts.objects[i].name);
+        free(source->facts.objects[i].label);
+        free(source->facts.objects[i].detail);
+    }
     free(source->facts.objects);
     source->facts.objects = NULL;
     source->facts.object_count = source->capacity = 0;
@@ -203,7 +206,8 @@ static void add_verdicts(struct status_facts *facts, const struct peer_table *pe
 
 /* ---- Tables, transactions and jobs ---- */
 
-/* Each is smaller than its object in the state, so state_memory_max bounds their sum. */
+/* Copies the strings of the object. Each is about as small as its object in the state, so
+ * state_memory_max bounds their sum. */
 static void add_object(struct status_source *source, const struct catalog *catalog,
                        db_id db_of_object, const struct table *table, const char *name,
                        struct object_facts object)
@@ -221,6 +225,8 @@ static void add_object(struct status_source *source, const struct catalog *catal
     (void)snprintf(object.table, sizeof object.table, "%s", table != NULL ? table->name : "*");
     object.is_for_admins |= !table_is_live(table) || db->id == SYSTEM_DB_ID;
     object.name = name != NULL ? tg_must_strdup(name) : NULL;
+    object.label = object.label != NULL ? tg_must_strdup(object.label) : NULL;
+    object.detail = object.detail != NULL ? tg_must_strdup(object.detail) : NULL;
     facts->objects[facts->object_count++] = object;
 }
 
@@ -329,6 +335,7 @@ static void add_txn(struct status_source *source, const struct catalog *catalog,
 
     (void)snprintf(id, sizeof id, "%" PRIu64, txn->id);
     object.is_for_admins = txn->table_count != 1;
+    object.label = txn->label;
     add_object(source, catalog, txn->db,
                txn->table_count > 0 ? catalog_table_by_id(catalog, txn->tables[0].table) : NULL, id,
                object);
@@ -347,17 +354,87 @@ static uint64_t seconds_since(uint64_t then_ms, uint64_t now_ms)
     return now_ms > then_ms ? (now_ms - then_ms) / 1000 : 0;
 }
 
+enum { DETAIL_BYTES = 96 };
+
+/* Describes the state of an open transaction, and when that ends by itself. Returns `out`. */
+static char *describe_open(const struct status_source *source, const struct txn *txn,
+                           uint64_t elapsed_ms, char out[DETAIL_BYTES])
+{
+    const bool is_precommitted = txn->state == TXN_PRECOMMITTED;
+    const uint64_t end_ms =
+        is_precommitted ? txn->precommit_elapsed_ms + source->context->options.precommit_timeout_ms
+                        : txn->begin_elapsed_ms + txn->timeout_ms;
+    const uint64_t minutes = seconds_since(elapsed_ms, end_ms) / 60;
+
+    (void)snprintf(out, DETAIL_BYTES, "%s, expires in %" PRIu64 " h %" PRIu64 " min",
+                   is_precommitted ? "precommitted" : "open", minutes / 60, minutes % 60);
+    return out;
+}
+
+static void collect_rebucketings(struct status_source *source, const struct state *state,
+                                 uint64_t elapsed_ms)
+{
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
+        const struct txn *txn = rebucket_waits_for(state, table, elapsed_ms);
+        char id[24], detail[DETAIL_BYTES];
+
+        if (txn == NULL)
+            continue;
+        (void)snprintf(id, sizeof id, "%" PRIu64, txn->id);
+        add_object(source, &state->catalog, table->db, table, id,
+                   (struct object_facts){.blocks_rebucketing = true,
+                                         .label = txn->table_count == 1 ? txn->label : NULL,
+                                         .detail = describe_open(source, txn, elapsed_ms, detail)});
+    }
+}
+
+static void collect_expired(struct status_source *source, const struct catalog *catalog,
+                            const struct database *db, uint64_t elapsed_ms)
+{
+    const struct expired_precommits *all = &db->expired_precommits;
+    char id[24], detail[DETAIL_BYTES];
+
+    for (uint32_t i = 0; i < all->count; i++) {
+        struct expired_precommit *entry = &all->list[i];
+
+        if (!expiry_is_reported(entry->expired_ms, elapsed_ms))
+            continue;
+        (void)snprintf(id, sizeof id, "%" PRIu64, entry->txn);
+        (void)snprintf(detail, sizeof detail, "%" PRIu64 " row%s%s, expired %" PRIu64 " h ago",
+                       entry->rows, entry->rows == 1 ? "" : "s",
+                       entry->table_count > 1 ? " in this and other tables" : "",
+                       seconds_since(entry->expired_ms, elapsed_ms) / 3600);
+        add_object(source, catalog, db->id, catalog_table_by_id(catalog, entry->table), id,
+                   (struct object_facts){.has_expired = true,
+                                         .is_for_admins = entry->table_count != 1,
+                                         .label = entry->label,
+                                         .detail = detail});
+    }
+    if (all->unlisted == 0 || !expiry_is_reported(all->unlisted_ms, elapsed_ms))
+        return;
+    (void)snprintf(detail, sizeof detail, "%" PRIu64 " earlier, whose labels are in the log",
+                   all->unlisted);
+    add_object(source, catalog, db->id, NULL, NULL,
+               (struct object_facts){.has_expired = true, .detail = detail});
+}
+
 static void collect_txns(struct status_source *source, const struct state *state,
                          uint64_t elapsed_ms)
 {
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next) {
         const uint64_t age_s = seconds_since(txn->begin_elapsed_ms, elapsed_ms);
+        char detail[DETAIL_BYTES];
 
         if (txn->state == TXN_PRECOMMITTED && precommit_find_lost(txn) != NULL)
             add_txn(source, &state->catalog, txn, (struct object_facts){.has_lost_rows = true});
         else if (age_s > STATUS_OPEN_S && !rebucket_owns(txn))
-            add_txn(source, &state->catalog, txn, (struct object_facts){.open_s = age_s});
+            add_txn(source, &state->catalog, txn,
+                    (struct object_facts){
+                        .open_s = age_s, .detail = describe_open(source, txn, elapsed_ms, detail)});
     }
+    for (const struct database *db = state->catalog.databases; db != NULL; db = db->hh.next)
+        collect_expired(source, &state->catalog, db, elapsed_ms);
+    collect_rebucketings(source, state, elapsed_ms);
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
         const uint64_t age_s = seconds_since(txn->commit_elapsed_ms, elapsed_ms);
 

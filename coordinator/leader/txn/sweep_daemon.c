@@ -8,12 +8,32 @@
 #include "common/base/log.h"
 #include "coordinator/leader/txn/txn_sweeper.h"
 
+/* Logs each load with rows. The log also has those that the status no longer lists. */
+static void warn_of_loss(const struct state *state, const struct txn *txn)
+{
+    const struct database *db = catalog_database_by_id(&state->catalog, txn->db);
+
+    for (uint32_t i = 0; db != NULL && i < txn->load_count; i++) {
+        const struct table *table = catalog_stored_table(&state->catalog, txn->loads[i].table);
+
+        if (table != NULL && txn->loads[i].rows > 0)
+            log_warn("sweeper",
+                     "precommit_expired txn=%" PRIu64 " db=%s table=%s label=%s rows=%" PRIu64,
+                     txn->id, log_quote(db->name), log_quote(table->name), log_quote(txn->label),
+                     txn->loads[i].rows);
+    }
+}
+
 static void on_aborted(struct daemon *daemon, const void *arg, int err,
                        const struct apply_result *result)
 {
-    (void)daemon, (void)arg;
-    if (err == 0 && result->err == 0 && result->txn_state == TXN_ABORTED)
-        log_info("sweeper", "aborted txn=%" PRIu64, result->txn);
+    (void)arg;
+    if (err != 0 || result->err != 0 || result->txn_state != TXN_ABORTED)
+        return;
+    log_info("sweeper", "aborted txn=%" PRIu64, result->txn);
+    const struct txn *txn = txn_table_find(&daemon_state(daemon)->txns, result->txn);
+    if (txn != NULL && txn_precommit_was_discarded(txn))
+        warn_of_loss(daemon_state(daemon), txn);
 }
 
 static void run(struct daemon *daemon)

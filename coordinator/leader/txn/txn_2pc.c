@@ -79,8 +79,8 @@ static const struct txn *aborted_by(const struct state *state, const struct txn 
 }
 
 /* By label, commit needs PRECOMMITTED or an explicit PREPARE, and abort needs PREPARE or
- * PRECOMMITTED. A commit of a committed transaction is still proposed, so that apply reports the
- * outcome with its id. */
+ * PRECOMMITTED. A commit of a committed or expired transaction is still proposed, so that apply
+ * reports the outcome with its id. */
 bool txn_2pc_resolve_label(const struct state *state, const struct msg_txn_2pc *message,
                            const struct txn *txn, struct txn_2pc_target *target,
                            struct msg_txn_2pc_reply *reply)
@@ -98,7 +98,8 @@ bool txn_2pc_resolve_label(const struct state *state, const struct msg_txn_2pc *
         usable = done != NULL || txn->state == TXN_PREPARE || txn->state == TXN_PRECOMMITTED;
     else
         usable = txn->state == TXN_PRECOMMITTED || txn->state == TXN_COMMITTED ||
-                 txn->state == TXN_VISIBLE || (txn->state == TXN_PREPARE && txn->explicit_begin);
+                 txn->state == TXN_VISIBLE || (txn->state == TXN_PREPARE && txn->explicit_begin) ||
+                 txn_precommit_was_discarded(txn);
     if (!usable)
         return refuse(reply, "ANALYSIS_ERROR",
                       DORIS_RELAYED "running transaction not found, label=%s", message->label);

@@ -605,6 +605,10 @@ static void respond_with_state(struct txn_call *call, const struct txn *txn, int
         reply.state = txn != NULL ? (enum txn_state)txn->state : TXN_UNKNOWN;
         reply.applied = applied;
         reply.cause = tg_cause(err, msg);
+        /* Connectors written for early releases of Doris take any other status for success. */
+        if (call->target.operation == TXN_2PC_COMMIT && txn != NULL &&
+            txn_precommit_was_discarded(txn))
+            strcpy(reply.status, "Fail");
         const struct read_set *reads = &call->message.reads;
         reply.version_count =
             (reads->is_locked || reads->is_carried) && txn != NULL ? reads->count : 0;

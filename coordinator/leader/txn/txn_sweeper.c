@@ -7,11 +7,27 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "coordinator/machine/state/partitions.h"
 #include "coordinator/machine/state/rebucket.h"
 
-#define REASON_TIMEOUT    "timeout by txn manager"
+#define REASON_TIMEOUT "timeout by txn manager"
+#define REASON_EXPIRED \
+    REASON_TIMEOUT ": not committed within precommit_timeout_s, so its rows were discarded"
+#define REASON_PURGED     "a table or partition that it wrote was purged, so its rows were discarded"
 #define REASON_DB_DROPPED "its database was dropped"
 #define REASON_LOAD_LOST  "coordinate BE is down or was restarted: its load did not finish"
+
+/* A transaction that wrote to a purged table or partition can never commit, but keeps the tablets on
+ * the disks. Its client gets some time to learn why the commit fails. */
+static const char *reason_to_discard(const struct state *state, const struct txn *txn,
+                                     uint64_t precommit_timeout_ms, uint64_t elapsed_ms)
+{
+    const uint64_t age_ms = elapsed_ms - txn->precommit_elapsed_ms;
+
+    if (age_ms >= precommit_timeout_ms)
+        return REASON_EXPIRED;
+    return age_ms >= SWEEP_PURGED_MS && txn_writes_purged_tablet(state, txn) ? REASON_PURGED : NULL;
+}
 
 /* Returns NULL if the transaction may continue. */
 static const char *reason_to_abort(const struct state *state, const struct health *health,
@@ -29,8 +45,7 @@ static const char *reason_to_abort(const struct state *state, const struct healt
             return "its table was dropped";
     }
     if (txn->state == TXN_PRECOMMITTED)
-        return elapsed_ms - txn->precommit_elapsed_ms >= precommit_timeout_ms ? REASON_TIMEOUT
-                                                                              : NULL;
+        return reason_to_discard(state, txn, precommit_timeout_ms, elapsed_ms);
     if (elapsed_ms - txn->begin_elapsed_ms >= txn->timeout_ms)
         return REASON_TIMEOUT;
     /* An SQL transaction. Its coordinator may have failed too, or not know its id yet. */

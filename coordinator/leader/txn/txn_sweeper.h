@@ -11,6 +11,8 @@
 #include "coordinator/machine/state/state.h"
 
 enum { SWEEP_MS = 250, SWEEP_ABORTS_MAX = 1024 };
+/* The age from which a precommit that can never commit is aborted. */
+enum { SWEEP_PURGED_MS = 3600 * 1000 };
 
 struct txn_sweep {
     uint32_t abort_count;

@@ -11,6 +11,7 @@
 #include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
+#include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/machine/state/views.h"
 
@@ -20,6 +21,14 @@ enum { SCHEMA_BYTES_MAX = 2 * 1024 * 1024 /* encoded, so that it fits in a respo
 static int check_no_open_load(const struct state *state, const struct table *table,
                               const char *column, struct tg_errmsg *msg)
 {
+    for (struct dependent d = {0}; dependents_next(state, table, &d);) {
+        if (d.kind != DEPENDENT_PRECOMMITTED)
+            continue;
+        const struct precommit_text text = precommit_describe(state, d.txn, state->acting_user);
+        return tg_fail(msg, TG_REFUSED,
+                       "could not widen SUM column '%s': %s has precommitted rows in table %s; %s",
+                       column, text.name, table->name, text.remedy);
+    }
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
         for (uint32_t i = 0; i < txn->table_count; i++)
             if (txn->tables[i].table == table->id)

@@ -370,6 +370,12 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
 #define COMMAND_SEALED_FIELDS(F) F(RECORD(reachability), reachability)
 enum { COMMAND_SEALED_TXNS_MAX = 256 }; /* replaying the log depends on it */
 
+/* TXN_DISMISS ends the report of a precommit that has expired; see expired_precommits.h. */
+#define COMMAND_DISMISS_FIELDS(F)                        \
+    F(UINT(db_id), db)                                   \
+    F(UINT(txn_id), txn) /* 0 for all of the database */ \
+    F(INLINE(request_key), key)
+
 /* LABELS_IMPORT marks labels as used, as if an empty transaction had committed under each. */
 #define IMPORTED_LABEL_FIELDS(F) \
     F(CHARS(LABEL_BYTES), text)  \
@@ -684,6 +690,8 @@ RECORD_DECLARE(precommit_copy, PRECOMMIT_COPY_FIELDS);
         X(TXN_PRECOMMIT, 24, finish, apply_txn_precommit, 1)                                       \
         X(TXN_COMMIT, 25, finish, apply_txn_commit, 1)                                             \
         X(TXN_ABORT, 26, finish, apply_txn_abort, 1, FREES_SPACE)                                  \
+    BODY(dismiss, COMMAND_DISMISS_FIELDS, )                                                        \
+        X(TXN_DISMISS, 36, dismiss, apply_txn_dismiss, 4, STATEMENT(dismiss))                      \
     BODY(visible, COMMAND_VISIBLE_FIELDS, .bare = true)                                            \
         X(TXN_VISIBLE, 27, visible, apply_txn_visible, 1, FREES_SPACE)                             \
         X(TXN_CONFIRM, 28, visible, apply_txn_confirm, 1)                                          \

@@ -11,6 +11,7 @@
 #include "coordinator/machine/apply/partitions.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/auto_increment.h"
+#include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/rebucket.h"
 
 /* With each load of a copy, a longer one counts as short, and a rest lasts longer. */
@@ -58,6 +59,19 @@ static void swap(struct state *state, struct table *table, struct txn *txn)
                 load->tablets[i].bytes * (uint64_t)__builtin_popcount(load->tablets[i].sealed);
 }
 
+static void set_awaited(const struct state *state, const struct txn *txn, struct instant *instant)
+{
+    if (txn->state == TXN_PRECOMMITTED && state_has(state, FEATURE_REWORDED_ERRORS)) {
+        const struct precommit_text text = precommit_describe(state, txn, NULL);
+
+        snprintf(instant->reason, sizeof instant->reason, "waits for %s; %s", text.name,
+                 text.remedy);
+    } else {
+        snprintf(instant->reason, sizeof instant->reason, "waits for transaction [%" PRIu64 "]",
+                 txn->id);
+    }
+}
+
 /* Shows in the timeline why the copy is not complete: the failure, or else what it waits for. */
 static void set_reason(struct state *state, const struct table *table, const char *failure)
 {
@@ -66,10 +80,49 @@ static void set_reason(struct state *state, const struct table *table, const cha
     const struct txn *awaited = failure == NULL ? rebucket_awaited(state, table) : NULL;
 
     if (instant != NULL && awaited != NULL)
-        snprintf(instant->reason, sizeof instant->reason, "waits for transaction [%" PRIu64 "]",
-                 awaited->id);
+        set_awaited(state, awaited, instant);
     else if (instant != NULL)
         snprintf(instant->reason, sizeof instant->reason, "%s", failure != NULL ? failure : "");
+}
+
+/* Starts a round: the transactions so far are awaited, and later ones must ask for the source. */
+static void await_open_txns(const struct state *state, const struct table *table)
+{
+    struct rebucket *copy = &rebucket_action(table)->copy;
+
+    if (rebucket_hidden(table) == 0)
+        copy->hidden_from = state->next_rowset;
+    copy->held_from = state->next_txn;
+}
+
+static void start_holding(const struct state *state, const struct table *table)
+{
+    struct rebucket *copy = &rebucket_action(table)->copy;
+
+    await_open_txns(state, table);
+    copy->phase = COPY_HOLDING;
+    copy->until_ms = state->elapsed_ms + REBUCKET_HOLD_MS;
+}
+
+/* If a transaction has outlasted the last round, that round continues. */
+static void start_waiting(const struct state *state, const struct table *table)
+{
+    struct rebucket *copy = &rebucket_action(table)->copy;
+
+    if (rebucket_awaited(state, table)->id >= copy->held_from)
+        await_open_txns(state, table);
+    copy->phase = COPY_WAITING;
+    copy->until_ms = state->elapsed_ms;
+}
+
+void rebucket_note_precommit(struct state *state, const struct txn *txn)
+{
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
+
+        if (rebucket_should_hold(state, table, txn))
+            start_holding(state, table);
+    }
 }
 
 /* Loads run freely for at least as long as they were held back. */
@@ -98,11 +151,10 @@ void rebucket_load_done(struct state *state, struct table *table, struct txn *tx
         swap(state, table, txn);
     } else if (copy->phase == COPY_RUNNING &&
                state->elapsed_ms - copy->load_ms < (uint64_t)SHORT_LOAD_MS * txn->load_count) {
-        if (rebucket_hidden(table) == 0)
-            copy->hidden_from = state->next_rowset;
-        copy->phase = COPY_HOLDING;
-        copy->held_from = state->next_txn;
-        copy->until_ms = state->elapsed_ms + REBUCKET_HOLD_MS;
+        if (rebucket_should_wait(state, table))
+            start_waiting(state, table);
+        else
+            start_holding(state, table);
     }
 }
 
@@ -116,22 +168,6 @@ void rebucket_load_failed(struct state *state, struct txn_load *load, const char
         rest(state, table, reason);
     load->state = LOAD_DONE;
     auto_increment_return(table, load->rowset, 0);
-}
-
-/* One that may store reverted loads is copied even if it has the right buckets, which leaves those out. */
-static const struct partition *next_source(const struct table *table,
-                                           const struct table_action *action)
-{
-    const version_t reverted = hidden_loads_last(&table->retention.hidden);
-
-    for (uint32_t i = 0; i < table->partitions.count; i++) {
-        const struct partition *partition = &table->partitions.list[i];
-
-        if (partition->dropped == 0 && table_action_covers(action, partition->id) &&
-            (partition->bucket_count != action->buckets || partition->created < reverted))
-            return partition;
-    }
-    return NULL;
 }
 
 static int stage(struct state *state, struct table *table, struct table_action *action,
@@ -194,6 +230,15 @@ int apply_rebucket_step(struct state *state, const struct command_rebucket *comm
     if (err == TG_NOT_YET)
         return tg_fail(&result->msg, TG_STALE, "no step of a rebucketing is due");
     struct rebucket *copy = &action->copy;
+    const struct txn *abandoned =
+        err == 0 ? rebucket_gives_way_to(state, table, state->elapsed_ms) : NULL;
+    if (abandoned != NULL) {
+        tg_fail(&reason, TG_CONFLICT, "the copy waited too long for a precommitted transaction");
+        discard_copy(state, table, copy, &reason);
+        *copy = (struct rebucket){.restarts = MAX(copy->restarts, 1)};
+        set_awaited(state, abandoned, instant);
+        return 0;
+    }
     if (err == 0 && copy->staged != 0) {
         if (copy->phase == COPY_HOLDING)
             rest(state, table, NULL);
@@ -203,7 +248,7 @@ int apply_rebucket_step(struct state *state, const struct command_rebucket *comm
     }
     if (copy->phase != COPY_ONCE && copy->restarts < REBUCKET_RESTARTS_MAX &&
         rebucket_check_source(state, table, NULL) != 0 &&
-        (action->partition == 0 || next_source(table, action) != NULL)) {
+        (action->partition == 0 || rebucket_next_source(table, action) != NULL)) {
         discard_copy(state, table, copy, &reason);
         *copy = (struct rebucket){.restarts = copy->restarts + 1};
         instant->reason[0] = '\0';
@@ -211,7 +256,7 @@ int apply_rebucket_step(struct state *state, const struct command_rebucket *comm
     }
     const struct command_action step = {
         .table = table->id, .id = action->id, .stats = instant->stats};
-    const struct partition *source = next_source(table, action);
+    const struct partition *source = rebucket_next_source(table, action);
     if (err == 0 && source != NULL &&
         (err = stage(state, table, action, source, command, &reason)) == 0)
         return apply_action_start(state, &step, result);

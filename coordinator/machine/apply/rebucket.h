@@ -14,6 +14,8 @@ int rebucket_check_load(const struct state *state, const struct table *table,
 /* Call after the transaction's latest load has reported. If the copy has caught up, commits it and
  * replaces the source partition with the staged one. */
 void rebucket_load_done(struct state *state, struct table *table, struct txn *txn);
+/* Call after a precommit. A copy that waited for a checkpoint then holds loads back. */
+void rebucket_note_precommit(struct state *state, const struct txn *txn);
 /* A failed catch-up counts as a load without rows, so that the copy is kept. */
 void rebucket_load_failed(struct state *state, struct txn_load *load, const char *reason);
 

@@ -42,12 +42,11 @@ static int check_precommitted(const struct state *state, const struct table *tab
     }
     if (txn == NULL)
         return 0;
-    return tg_fail(
-        msg, TG_REFUSED,
-        "could not restore table %s: transaction [%" PRIu64
-        "] has precommitted rows that do not fit the %s of version %" PRIu64
-        "; commit it first, which keeps them in the table's history; an abort or force loses them",
-        table->name, txn->id, narrows ? "columns" : "partitions", parent);
+    const struct precommit_text text = precommit_describe(state, txn, state->acting_user);
+    return tg_fail(msg, TG_REFUSED,
+                   "could not restore table %s: %s has precommitted rows that do not fit the %s of "
+                   "version %" PRIu64 "; %s or use force",
+                   table->name, text.name, narrows ? "columns" : "partitions", parent, text.remedy);
 }
 
 /* The last version up to `limit` on which `version` builds. A restore builds on its parent. */

@@ -12,6 +12,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/machine/apply/txn_check.h"
+#include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/read_point.h"
 
 static int fail_condition(const struct table *table, const char *header, version_t given,
@@ -248,6 +249,24 @@ static bool has_table(const struct table_set *set, table_id id)
     return bsearch(&id, set->ids, set->count, sizeof id, compare_ids) != NULL;
 }
 
+static int fail_precommitted(const struct state *state, const struct txn *other, table_id table,
+                             struct tg_errmsg *msg)
+{
+    const char *name = catalog_table_by_id(&state->catalog, table)->name;
+    const struct precommit_text text = precommit_describe(state, other, NULL);
+
+    if (!state_has(state, FEATURE_REWORDED_ERRORS))
+        return tg_fail(msg, TG_CONFLICT,
+                       NEEDS_ROWS
+                       "a concurrent load may delete; retry after precommitted transaction %" PRIu64
+                       " has ended; parallel writers need REPLICA IDENTITY FULL in the source",
+                       name, other->id);
+    return tg_fail(msg, TG_CONFLICT,
+                   NEEDS_ROWS "a concurrent load may delete, and %s is precommitted; %s; parallel "
+                              "writers need REPLICA IDENTITY FULL in the source",
+                   name, text.name, text.remedy);
+}
+
 /* An engine cannot repeat a load after its checkpoint. So if a precommitted transaction conflicts with
  * this one, this one fails. */
 static int check_precommitted(const struct state *state, const struct txn *txn, bool is_precommit,
@@ -274,12 +293,7 @@ static int check_precommitted(const struct state *state, const struct txn *txn, 
 
             if ((load->lookup_version != 0 && has_table(&deletes, load->table)) ||
                 (txn_load_may_delete(load) && has_table(&lookups, load->table)))
-                return tg_fail(
-                    msg, TG_CONFLICT,
-                    NEEDS_ROWS
-                    "a concurrent load may delete; retry after precommitted transaction %" PRIu64
-                    " has ended; parallel writers need REPLICA IDENTITY FULL in the source",
-                    catalog_table_by_id(&state->catalog, load->table)->name, other->id);
+                return fail_precommitted(state, other, load->table, msg);
         }
     }
     return 0;

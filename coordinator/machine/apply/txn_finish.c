@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Precommit, commit and abort. Most error messages here are Doris's, which connectors match. */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "common/base/log.h"
 #include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/rebucket.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_conflict.h"
 #include "coordinator/machine/apply/txn_precheck.h"
@@ -142,6 +144,7 @@ int apply_txn_precommit(struct state *state, const struct command_finish *comman
     if (err != 0)
         return err;
     txn_set_precommitted(state, txn);
+    rebucket_note_precommit(state, txn);
     txn_report(txn, result);
     result->time_us = txn->precommit_us;
     return 0;
@@ -233,6 +236,28 @@ int txn_precheck_abort(const struct txn *txn, const struct command_finish *comma
     return 0;
 }
 
+/* Lists a precommitted transaction that is about to expire, unless it has no rows to lose. Rows of a
+ * dropped database or a purged table do not count, because a user has given those up. */
+static void note_expiry(struct state *state, const struct txn *txn)
+{
+    struct database *database = catalog_database_by_id(&state->catalog, txn->db);
+    struct expired_precommit entry = {
+        .txn = txn->id, .table_count = txn->table_count, .expired_ms = state->elapsed_ms};
+
+    for (const struct txn_load *load = txn->loads;
+         load != NULL && load < txn->loads + txn->load_count; load++) {
+        if (catalog_stored_table(&state->catalog, load->table) == NULL)
+            continue;
+        if (entry.rows == 0)
+            entry.table = load->table;
+        entry.rows += load->rows;
+    }
+    if (database == NULL || entry.rows == 0)
+        return;
+    snprintf(entry.label, sizeof entry.label, "%s", txn->label);
+    expired_precommits_add(&database->expired_precommits, &entry);
+}
+
 int apply_txn_abort(struct state *state, const struct command_finish *command,
                     struct apply_result *result)
 {
@@ -242,8 +267,31 @@ int apply_txn_abort(struct state *state, const struct command_finish *command,
         err = txn_precheck_abort(txn, command, result);
     if (err != 0 || result->repeated)
         return err;
+    /* Only the sweeper expects that state. */
+    if (command->expect_state == TXN_PRECOMMITTED && state_has(state, FEATURE_EXPIRED_PRECOMMITS))
+        note_expiry(state, txn);
     txn_set_aborted(state, txn, &command->key, command->reason);
     txn_report(txn, result);
     result->time_us = txn->visible_us;
+    return 0;
+}
+
+int apply_txn_dismiss(struct state *state, const struct command_dismiss *command,
+                      struct apply_result *result)
+{
+    struct database *database = catalog_database_by_id(&state->catalog, command->db);
+
+    if (database == NULL)
+        return tg_fail(&result->msg, CAUSE_UNKNOWN_DATABASE,
+                       "unknown database, database id=%" PRIu64, command->db);
+    if (command->txn == 0) {
+        record_close(expired_precommits_record, &database->expired_precommits);
+        database->expired_precommits = (struct expired_precommits){0};
+    } else if (!expired_precommits_remove(&database->expired_precommits, command->txn)) {
+        return tg_fail(&result->msg, TG_NOT_FOUND,
+                       "could not dismiss transaction %" PRIu64
+                       ": it is not an expired precommit of database %s; see tidegate status",
+                       command->txn, database->name);
+    }
     return 0;
 }

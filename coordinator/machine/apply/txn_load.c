@@ -276,6 +276,7 @@ static int record_done(struct state *state, struct txn *txn,
             revert_commit(table, &load->commit_options.revert);
     } else if (message->finish == LOAD_FINISH_PRECOMMIT) {
         txn_set_precommitted(state, txn);
+        rebucket_note_precommit(state, txn);
     }
     auto_increment_add_report(state, table, txn, load, command->auto_used, &command->auto_report);
     auto_increment_return(table, message->rowset, command->auto_used);

@@ -264,7 +264,8 @@ static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
     F(ADDED(RECORD(recycled)), recycled)                           \
     F(ADDED(LIST(RECORD(view_def), view_count, VIEWS_MAX)), views) \
     F(ADDED(UINT(uint64_t)), name_reused_us)                       \
-    F(ADDED(UINT(uint64_t)), names_forgotten_us)
+    F(ADDED(UINT(uint64_t)), names_forgotten_us)                   \
+    F(ADDED(RECORD(expired_precommits)), expired_precommits)
 static RECORD_DEFINE(database, DATABASE_FIELDS, );
 
 /* ---- The catalog ---- */
@@ -294,6 +295,7 @@ static void decode_database(struct cursor *cursor, struct catalog *catalog)
         catalog_add_database(catalog, database);
     } else {
         views_close(database);
+        record_close(expired_precommits_record, &database->expired_precommits);
         free(database);
     }
 }

@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/catalog/declared_type.h"
+#include "coordinator/machine/state/dependents.h"
 
 /* For a column that was declared smaller than BIGINT. */
 enum { NARROW_SHARES = 1024 };
@@ -170,11 +171,24 @@ static bool is_open(const struct state *state, const struct auto_claim *claim)
     return txn != NULL && (txn->state == TXN_PREPARE || txn->state == TXN_PRECOMMITTED);
 }
 
+/* Adds to the error in `msg` how to end the claim's transaction, if that is precommitted. */
+static int add_remedy(const struct state *state, const struct auto_claim *claim, int err,
+                      struct tg_errmsg *msg)
+{
+    const struct txn *txn = txn_table_find(&state->txns, claim->txn);
+
+    if (msg == NULL || txn->state != TXN_PRECOMMITTED || !state_has(state, FEATURE_REWORDED_ERRORS))
+        return err;
+    const struct precommit_text text = precommit_describe(state, txn, NULL);
+    return tg_fail(msg, err, "%s; %s is precommitted; %s", msg->text, text.name, text.remedy);
+}
+
 int auto_increment_check_report(const struct state *state, const struct table *table,
                                 const struct txn_load *load, uint64_t used,
                                 const struct auto_report *report, struct tg_errmsg *msg)
 {
     const struct auto_tracking *tracking = &table->auto_tracking;
+    const struct auto_claim *oldest = NULL;
     uint32_t open = 0;
 
     if (tracking->first_load == 0 || !auto_column_is_unique_key(&table->schema))
@@ -193,20 +207,24 @@ int auto_increment_check_report(const struct state *state, const struct table *t
 
         if (!is_open(state, claim))
             continue;
-        open++;
-        for (uint32_t j = 0; j < report->supplied_count; j++)
-            if (auto_spans_overlap(claim->keys, report->supplied[j]))
-                return tg_fail(
-                    msg, TG_CONFLICT,
+        if (open++ == 0)
+            oldest = claim;
+        for (uint32_t j = 0; j < report->supplied_count; j++) {
+            if (!auto_spans_overlap(claim->keys, report->supplied[j]))
+                continue;
+            tg_fail(msg, TG_CONFLICT,
                     "the load supplies keys of table %s between %" PRIu64 " and %" PRIu64
                     ", which transaction [%" PRIu64
                     "] has generated; load the rows that have keys first, or once that has ended",
                     table->name, claim->keys.first, claim->keys.end - 1, claim->txn);
+            return add_remedy(state, claim, TG_CONFLICT, msg);
+        }
     }
-    if (generates && open == AUTO_RANGES_MAX)
-        return tg_fail(msg, TG_LIMIT,
-                       "table %s has %d uncommitted loads with generated keys; retry later",
-                       table->name, AUTO_RANGES_MAX);
+    if (generates && open == AUTO_RANGES_MAX) {
+        tg_fail(msg, TG_LIMIT, "table %s has %d uncommitted loads with generated keys; retry later",
+                table->name, AUTO_RANGES_MAX);
+        return add_remedy(state, oldest, TG_LIMIT, msg);
+    }
     return 0;
 }
 

@@ -228,6 +228,7 @@ void catalog_remove_database(struct catalog *catalog, struct database *database)
     if (!is_recycled(&database->recycled))
         HASH_DELETE(hh, catalog->databases, database);
     views_close(database);
+    record_close(expired_precommits_record, &database->expired_precommits);
     free(database);
 }
 
@@ -398,6 +399,7 @@ void catalog_close(struct catalog *catalog)
     {
         HASH_DELETE(hh_id, catalog->databases_by_id, database);
         views_close(database);
+        record_close(expired_precommits_record, &database->expired_precommits);
         free(database);
     }
     *catalog = (struct catalog){0};
@@ -451,7 +453,7 @@ uint64_t catalog_bytes(const struct catalog *catalog)
 {
     uint64_t bytes = HASH_CNT(hh_id, catalog->databases_by_id) * sizeof(struct database);
     for (const struct database *db = catalog->databases_by_id; db != NULL; db = db->hh_id.next)
-        bytes += views_bytes(db);
+        bytes += views_bytes(db) + db->expired_precommits.count * sizeof(struct expired_precommit);
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
         bytes += sizeof *table + table->definition_bytes +
                  table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times) +

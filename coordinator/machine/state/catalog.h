@@ -15,6 +15,7 @@
 #include "common/proto/msg_clone.h"
 #include "common/proto/msg_read.h"
 #include "common/types/ids.h"
+#include "coordinator/machine/state/expired_precommits.h"
 #include "coordinator/machine/state/table_retention.h"
 #include "coordinator/machine/state/time_index.h"
 
@@ -243,6 +244,7 @@ struct database {
     uint64_t name_reused_us;     /* no other database has had its name since */
     uint64_t names_forgotten_us; /* the history has all later changes of its tables and views */
     uint32_t running_txns;
+    struct expired_precommits expired_precommits;
     struct recycled recycled;
     struct table *tables; /* by name (hh_name); excludes those that DROP TABLE has dropped */
     uint32_t view_count;

@@ -3,6 +3,7 @@
 #include "coordinator/machine/state/dependents.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "coordinator/machine/state/txn_access.h"
 
@@ -39,6 +40,23 @@ bool dependents_next(const struct state *state, const struct table *table, struc
     return false;
 }
 
+struct precommit_text precommit_describe(const struct state *state, const struct txn *txn,
+                                         const char *user)
+{
+    const struct database *db = catalog_stored_database(&state->catalog, txn->db);
+    const bool shows_label =
+        user != NULL ? txn_allows(state, txn, user, PRIV_ALL) : txn->table_count == 1;
+    struct precommit_text text;
+
+    snprintf(text.name, sizeof text.name, "transaction [%" PRIu64 "]%s%s", txn->id,
+             shows_label ? " with label " : "", shows_label ? txn->label : "");
+    snprintf(text.remedy, sizeof text.remedy,
+             "commit the transaction first; its rows can be lost if you abort it "
+             "(tidegate txn abort --db %s --txn %" PRIu64 ")",
+             db != NULL ? db->name : "DB", txn->id);
+    return text;
+}
+
 int dependent_refuse(const struct state *state, const struct dependent *d, const char *failure,
                      bool has_force, struct tg_errmsg *msg)
 {
@@ -46,11 +64,7 @@ int dependent_refuse(const struct state *state, const struct dependent *d, const
         return tg_fail(msg, TG_REFUSED, "%s: job %s %s it; stop the job first%s", failure,
                        d->job->name, d->kind == DEPENDENT_EXPORT ? "exports" : "loads",
                        has_force ? ", or add FORCE" : "");
-    const bool shows_label = txn_allows(state, d->txn, state->acting_user, PRIV_ALL);
-    return tg_fail(msg, TG_REFUSED,
-                   "%s: transaction [%" PRIu64
-                   "]%s%s has precommitted rows in it; commit the transaction first; its rows can "
-                   "be lost if you abort it%s",
-                   failure, d->txn->id, shows_label ? " with label " : "",
-                   shows_label ? d->txn->label : "", has_force ? " or add FORCE" : "");
+    const struct precommit_text text = precommit_describe(state, d->txn, state->acting_user);
+    return tg_fail(msg, TG_REFUSED, "%s: %s has precommitted rows in it; %s%s", failure, text.name,
+                   text.remedy, has_force ? " or add FORCE" : "");
 }

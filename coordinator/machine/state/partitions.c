@@ -6,20 +6,20 @@
 #include "coordinator/machine/state/dependents.h"
 
 /* A partition's tablets have consecutive ids. */
-static bool load_writes(const struct txn_load *load, tablet_id first, uint32_t count)
+bool partition_has_load(const struct table *table, const struct partition *partition,
+                        const struct txn_load *load)
 {
-    uint32_t at = txn_load_seek(load, first);
+    const tablet_id first = table->tablets[partition->first_tablet]->id;
+    const uint32_t at = txn_load_seek(load, first);
 
-    return at < load->tablet_count && load->tablets[at].tablet - first < count;
+    return at < load->tablet_count && load->tablets[at].tablet - first < partition->bucket_count;
 }
 
 const struct txn *partition_open_txn(const struct state *state, const struct table *table,
                                      const struct partition *partition)
 {
-    tablet_id first = table->tablets[partition->first_tablet]->id;
-
     for (struct dependent d = {0}; dependents_next(state, table, &d);)
-        if (d.load != NULL && load_writes(d.load, first, partition->bucket_count))
+        if (d.load != NULL && partition_has_load(table, partition, d.load))
             return d.txn;
     return NULL;
 }
@@ -76,6 +76,36 @@ static bool is_stored(const struct partition *partition, const struct retention 
         from = partition->gaps[i].restored;
     }
     return retention_keeps_any(stored, from, partition->dropped - 1);
+}
+
+static bool partition_is_purged(const struct table *table, const struct partition *partition)
+{
+    if (partition->dropped == 0 || partition->dropped == PARTITION_STAGED)
+        return false;
+    for (uint32_t i = 0; i < table->recycled_partition_count; i++)
+        if (table->recycled_partitions[i].id == partition->id)
+            return false;
+    return !is_stored(partition, &table->retention.issued);
+}
+
+bool txn_writes_purged_tablet(const struct state *state, const struct txn *txn)
+{
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+
+        if (catalog_stored_table(&state->catalog, load->table) == NULL)
+            return true;
+        for (uint32_t at = 0; at < load->tablet_count;) {
+            const struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[at].tablet);
+
+            TG_CHECK(tablet != NULL);
+            const struct partition *partition = tablet_partition(tablet);
+            if (partition_is_purged(tablet->table, partition))
+                return true;
+            at = txn_load_seek(load, tablet->id - tablet->bucket + partition->bucket_count);
+        }
+    }
+    return false;
 }
 
 /* No transaction can still be publishing to one: the horizon stays below unconfirmed versions. */

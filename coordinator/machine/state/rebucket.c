@@ -139,6 +139,106 @@ int rebucket_check_swap(const struct state *state, const struct table *table, st
     return err;
 }
 
+/* One that may store reverted loads is copied even if it has the right buckets, which leaves those out. */
+const struct partition *rebucket_next_source(const struct table *table,
+                                             const struct table_action *action)
+{
+    const version_t reverted = hidden_loads_last(&table->retention.hidden);
+
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        const struct partition *partition = &table->partitions.list[i];
+
+        if (partition->dropped == 0 && table_action_covers(action, partition->id) &&
+            (partition->bucket_count != action->buckets || partition->created < reverted))
+            return partition;
+    }
+    return NULL;
+}
+
+/* Whether the dependent is a load that a swap of the copy's source has to await. */
+static bool is_awaited(const struct table *table, const struct dependent *d)
+{
+    return d->load != NULL && (partition_has_load(table, source_of(table), d->load) ||
+                               swap_could_fail(table, d->load));
+}
+
+/* The first transaction that was precommitted at least age_ms ago and that a swap of `source` would fail,
+ * or NULL. */
+static const struct txn *find_precommit(const struct state *state, const struct table *table,
+                                        const struct partition *source, uint64_t age_ms,
+                                        uint64_t elapsed_ms)
+{
+    for (struct dependent d = {0}; source != NULL && dependents_next(state, table, &d);)
+        if (d.kind == DEPENDENT_PRECOMMITTED &&
+            d.txn->precommit_elapsed_ms + age_ms <= elapsed_ms &&
+            (partition_has_load(table, source, d.load) ||
+             d.load->commit_options.condition.has_version))
+            return d.txn;
+    return NULL;
+}
+
+bool rebucket_should_wait(const struct state *state, const struct table *table)
+{
+    if (!state_has(state, FEATURE_REBUCKET_WAITING) || source_of(table) == NULL)
+        return false;
+    for (struct dependent d = {0}; dependents_next(state, table, &d);) {
+        if (!is_awaited(table, &d))
+            continue;
+        const bool ends_at_checkpoint =
+            d.kind == DEPENDENT_PRECOMMITTED || (d.txn->two_phase && !d.txn->explicit_begin);
+        if (ends_at_checkpoint || d.txn->id < rebucket_action(table)->copy.held_from)
+            return true;
+    }
+    return false;
+}
+
+/* A job with frequent checkpoints must not start a hold that a job with rare ones would outlast. So
+ * while transactions from before the round are still loading, only those can start one. */
+bool rebucket_should_hold(const struct state *state, const struct table *table,
+                          const struct txn *txn)
+{
+    const struct table_action *action = rebucket_action(table);
+    bool awaits_txn = false, awaits_older_load = false;
+
+    if (action == NULL || action->copy.phase != COPY_WAITING || source_of(table) == NULL ||
+        find_precommit(state, table, source_of(table), REBUCKET_HOLD_MS, state->elapsed_ms) != NULL)
+        return false;
+    for (struct dependent d = {0}; dependents_next(state, table, &d);) {
+        if (!is_awaited(table, &d))
+            continue;
+        awaits_txn |= d.txn == txn;
+        awaits_older_load |= d.kind == DEPENDENT_OPEN && d.txn->id < action->copy.held_from;
+    }
+    return awaits_txn && (txn->id < action->copy.held_from || !awaits_older_load);
+}
+
+/* Making the copy again costs about as long as it took, so it waits at least that long. */
+const struct txn *rebucket_gives_way_to(const struct state *state, const struct table *table,
+                                        uint64_t elapsed_ms)
+{
+    const struct rebucket *copy = &rebucket_action(table)->copy;
+
+    if (copy->phase != COPY_WAITING ||
+        elapsed_ms < copy->until_ms + MAX(copy->until_ms - copy->staged_ms, REBUCKET_ABANDONED_MS))
+        return NULL;
+    return find_precommit(state, table, source_of(table), REBUCKET_ABANDONED_MS, elapsed_ms);
+}
+
+const struct txn *rebucket_waits_for(const struct state *state, const struct table *table,
+                                     uint64_t elapsed_ms)
+{
+    const struct table_action *action = rebucket_action(table);
+
+    if (action == NULL)
+        return NULL;
+    if (action->copy.staged == 0 && action->copy.restarts > 0 &&
+        state_has(state, FEATURE_REBUCKET_WAITING))
+        return find_precommit(state, table, rebucket_next_source(table, action),
+                              REBUCKET_ABANDONED_MS, elapsed_ms);
+    const bool is_paused = action->copy.phase == COPY_WAITING || action->copy.phase == COPY_RESTING;
+    return is_paused && source_of(table) != NULL ? rebucket_awaited(state, table) : NULL;
+}
+
 static int status_of_begun(const struct state *state, const struct table *table,
                            const struct rebucket *copy, uint64_t elapsed_ms, struct tg_errmsg *msg)
 {
@@ -154,8 +254,12 @@ static int status_of_begun(const struct state *state, const struct table *table,
             REBUCKET_LOADS_MAX);
     if (copy->phase < COPY_HOLDING || elapsed_ms < copy->until_ms)
         return TG_NOT_YET;
+    if (rebucket_gives_way_to(state, table, elapsed_ms) != NULL)
+        return 0;
     /* Loads are not held back twice for the same transaction. */
-    const struct txn *awaited = copy->phase == COPY_RESTING ? rebucket_awaited(state, table) : NULL;
+    const enum copy_phase awaiting =
+        state_has(state, FEATURE_REBUCKET_WAITING) ? COPY_WAITING : COPY_RESTING;
+    const struct txn *awaited = copy->phase == awaiting ? rebucket_awaited(state, table) : NULL;
     return awaited != NULL && awaited->id < copy->held_from ? TG_NOT_YET : 0;
 }
 
@@ -165,7 +269,10 @@ int rebucket_status(const struct state *state, const struct table *table,
     const struct rebucket *copy = &action->copy;
 
     if (copy->staged == 0)
-        return table->visible >= action->version ? 0 : TG_NOT_YET;
+        return table->visible >= action->version &&
+                       rebucket_waits_for(state, table, elapsed_ms) == NULL
+                   ? 0
+                   : TG_NOT_YET;
     if (rebucket_check_source(state, table, msg) != 0)
         return TG_CONFLICT;
     if (copy->txn != 0)

@@ -39,11 +39,11 @@ struct state_limits {
     uint64_t label_keep_ms; /* in elapsed time */
     /* For how long txns.old_labels keeps a label, and in how many bytes. 0 below feature level 4. */
     uint64_t label_reuse_ms, old_labels_bytes_max;
-    bool state_full;      /* the leader found the state larger than state_memory_max */
-    uint32_t tablets_max; /* 0 for TABLETS_DEFAULT_MAX; see state_tablets_max */
-    uint64_t precommit_timeout_ms;
-    uint64_t prepare_timeout_ms; /* for a begin without a timeout */
-    uint64_t archive_default_ms; /* see archive_keep_ms; 0 in an upgraded cluster */
+    bool state_full;               /* the leader found the state larger than state_memory_max */
+    uint32_t tablets_max;          /* 0 for TABLETS_DEFAULT_MAX; see state_tablets_max */
+    uint64_t precommit_timeout_ms; /* only in snapshots: the leader's option applies */
+    uint64_t prepare_timeout_ms;   /* for a begin without a timeout */
+    uint64_t archive_default_ms;   /* see archive_keep_ms; 0 in an upgraded cluster */
 };
 
 struct state {

@@ -85,22 +85,23 @@ enum action_kind {
 #define CLUSTERING_OFF  UINT64_MAX
 
 /* A copy that was staged before feature level 3 stays in COPY_ONCE: any write fails it. */
-enum copy_phase { COPY_ONCE, COPY_RUNNING, COPY_HOLDING, COPY_RESTING };
+enum copy_phase { COPY_ONCE, COPY_RUNNING, COPY_HOLDING, COPY_RESTING, COPY_WAITING };
 
 /* The partition that a rebucketing is copying (rebucket.h), and how it was at the start. */
-#define REBUCKET_FIELDS(F)                                                                     \
-    F(UINT(partition_id), source)                                                              \
-    F(UINT(partition_id), staged) /* 0 before the first partition and after each commit */     \
-    F(UINT(version_t), changed)                                                                \
-    F(UINT(uint64_t), losses)                                                                  \
-    F(UINT(uint32_t), schema)                                                                  \
-    F(UINT(rowset_id), hidden_from) /* the plans of this and later loads omit the source */    \
-    F(UINT(uint64_t), staged_ms)    /* in elapsed time */                                      \
-    F(UINT(txn_id), txn)            /* 0 until a participant has begun */                      \
-    F(ADDED(RANGE(enum copy_phase, 0, COPY_RESTING)), phase)                                   \
-    F(ADDED(UINT(uint64_t)), until_ms) /* the end of holding or resting */                     \
-    F(ADDED(UINT(uint64_t)), load_ms)  /* when its last load began */                          \
-    F(ADDED(UINT(txn_id)), held_from)  /* next transaction id when holding last began, or 0 */ \
+#define REBUCKET_FIELDS(F)                                                                  \
+    F(UINT(partition_id), source)                                                           \
+    F(UINT(partition_id), staged) /* 0 before the first partition and after each commit */  \
+    F(UINT(version_t), changed)                                                             \
+    F(UINT(uint64_t), losses)                                                               \
+    F(UINT(uint32_t), schema)                                                               \
+    F(UINT(rowset_id), hidden_from) /* the plans of this and later loads omit the source */ \
+    F(UINT(uint64_t), staged_ms)    /* in elapsed time */                                   \
+    F(UINT(txn_id), txn)            /* 0 until a participant has begun */                   \
+    F(ADDED(RANGE(enum copy_phase, 0, COPY_WAITING)), phase)                                \
+    F(ADDED(UINT(uint64_t)), until_ms) /* the end of holding or resting */                  \
+    F(ADDED(UINT(uint64_t)), load_ms)  /* when its last load began */                       \
+    F(ADDED(UINT(txn_id)),                                                                  \
+      held_from) /* next transaction id when it last began to hold or wait, or 0 */         \
     F(ADDED(UINT(uint32_t)), restarts)
 RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
 

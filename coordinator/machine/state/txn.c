@@ -160,6 +160,12 @@ bool txn_has_expired(const struct txn *txn, uint64_t elapsed_ms, uint64_t keep_m
            elapsed_ms - txn->final_elapsed_ms >= keep_ms;
 }
 
+bool txn_precommit_was_discarded(const struct txn *txn)
+{
+    return txn->state == TXN_ABORTED && txn->precommit_us != 0 &&
+           request_key_is_zero(&txn->finish_key);
+}
+
 version_t txn_table_version(const struct txn *txn, table_id table)
 {
     for (uint32_t i = 0; i < txn->table_count; i++) {

@@ -143,6 +143,8 @@ const char *txn_new_overwrites(const struct txn *txn, uint32_t count, table_id t
 bool txn_is_from_client(const struct txn *txn);
 /* True if the transaction ended at least keep_ms before the elapsed time elapsed_ms. */
 bool txn_has_expired(const struct txn *txn, uint64_t elapsed_ms, uint64_t keep_ms);
+/* True if the cluster, and no client, aborted the transaction after its precommit. */
+bool txn_precommit_was_discarded(const struct txn *txn);
 /* The table version that the transaction created; 0 before COMMITTED or for another table. */
 version_t txn_table_version(const struct txn *txn, table_id table);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* /api/_transactions: the transactions of all databases that are neither published nor aborted. */
+/* /api/_transactions: the transactions of all databases that are neither published nor aborted.
+ * Also dismisses the reports of precommits that expired unfinished. */
 #include "coordinator/machine/state/txn_access.h"
 #include "coordinator/serve/ops/op_call.h"
 
@@ -83,4 +84,33 @@ int op_unfinished(const struct op_call *call, struct json_writer *out, struct tg
                      count > UNFINISHED_MAX ? count - UNFINISHED_MAX : 0);
     json_writer_object_end(out);
     return op_check_size(out->out, msg);
+}
+
+static int list_remaining(const struct op_call *call, struct result *out, struct tg_errmsg *msg)
+{
+    const struct database *db;
+    const int err = op_find_db(call, &db, msg);
+
+    if (err == 0)
+        result_uint(out,
+                    expired_precommits_count(&db->expired_precommits, op_state(call)->elapsed_ms));
+    return err;
+}
+
+int op_dismiss_expired(struct op_call *call, struct tg_errmsg *msg)
+{
+    const struct op_value *all = op_call_arg(call, "all");
+    const struct database *db;
+    const int err = op_find_db(call, &db, msg);
+
+    if (err != 0)
+        return err;
+    if (all->given && all->number == 0)
+        return tg_fail(msg, TG_INVALID, "nothing to dismiss; give txn, or all=true");
+    struct command command = {
+        .type = COMMAND_TXN_DISMISS,
+        .dismiss = {.db = db->id, .txn = op_call_arg(call, "txn")->number, .key = call->key}};
+    call->list = list_remaining;
+    op_propose(call, &command, NULL);
+    return 0;
 }

@@ -26,7 +26,13 @@ const DETAILS = [
 const line = (title, ...content) => h("p", muted(`${title} `), content);
 
 function finding({ name, severity, reason, tables, tables_left_off: leftOff }) {
-  const table = (t) => [link(tableHref(t), `${t.db}.${t.table}`), t.name && ` (${t.name})`];
+  const table = (t) => {
+    const particulars = [t.name, t.label && `label ${t.label}`, t.detail].filter(Boolean);
+    return [
+      link(tableHref(t), `${t.db}.${t.table}`),
+      particulars.length > 0 && ` (${particulars.join(", ")})`,
+    ];
+  };
   const [, page, text] = DETAILS.find(([pattern]) => pattern.test(name)) ?? [];
   return [
     h("p", badge(TONES[severity], name), " ", reason, " ", page && link(pageHref([page]), text)),

@@ -689,6 +689,21 @@ static void test_deleted_transaction_is_expired(void **state)
     assert_int_equal(await(f), TG_BUSY);
 }
 
+static void test_abandoned_precommit_keeps_no_records(void **state)
+{
+    struct fixture *f = *state;
+    const txn_id abandoned =
+        coordinator_scene_load(&f->scene, f->state->next_txn, "abandoned", LOAD_FINISH_PRECOMMIT);
+
+    keep_for_days(f, 1);
+    load_many(f, 100);
+    for (int day = 0; day < 3; day++)
+        end_day(f);
+    assert_true(f->archive.deleted_rows > 0 && f->state->txns.expired > abandoned);
+    two_phase(f, "commit", abandoned, "", 1);
+    assert_true(responded(f, "commit successfully"));
+}
+
 /* The aborted transaction shares its row with a retained one, and so outlives the committed one. */
 static void test_deleted_commit_does_not_appear_aborted(void **state)
 {
@@ -782,6 +797,7 @@ int main(void)
         TEST(test_retained_versions_keep_their_records),
         TEST(test_deleted_transaction_is_expired),
         TEST(test_deleted_commit_does_not_appear_aborted),
+        TEST(test_abandoned_precommit_keeps_no_records),
         TEST(test_recycle_bin_keeps_records),
         cmocka_unit_test(test_default_period),
         TEST(test_plan),

@@ -13,6 +13,7 @@
 #include "common/base/calendar.h"
 #include "coordinator/leader/retention/partition_plan.h"
 #include "coordinator/leader/txn/txn_plan.h"
+#include "coordinator/machine/state/partitions.h"
 #include "sql/parser/statement.h"
 #include "tests/lib/state_builder.h"
 
@@ -131,7 +132,10 @@ static void test_drop_and_open_transactions(void **state)
 
     assert_int_equal(change_first(COMMAND_PARTITION_DROP, false), TG_REFUSED);
     assert_int_equal(change_first(COMMAND_PARTITION_DROP, true), 0);
+    assert_false(txn_writes_purged_tablet(&b.state, txn_table_find(&b.state.txns, affected)));
     clean(0);
+    assert_true(txn_writes_purged_tablet(&b.state, txn_table_find(&b.state.txns, affected)));
+    assert_false(txn_writes_purged_tablet(&b.state, txn_table_find(&b.state.txns, other)));
     assert_int_equal(state_builder_finish(&b, COMMAND_TXN_COMMIT, affected), TG_NOT_FOUND);
     assert_int_equal(state_builder_done(&b, running.txn, running.rowset, 1, 7), TG_NOT_FOUND);
     assert_int_equal(table()->tablet_count, 2);
@@ -316,6 +320,15 @@ static void test_clock_jump_drops_nothing(void **state)
     assert_result(plan_at(b.now_us), "p20400617");
 }
 
+static void test_precommit_keeps_only_its_own_partition(void **state)
+{
+    (void)state;
+    create(TWO_DAYS, DYNAMIC(time_unit, DAY) DYNAMIC(start, -1) DYNAMIC(end, 0));
+    precommit("a", 1);
+    pass_days(3, 3);
+    assert_result(plan_at(b.now_us), "p_20400228 p20400303");
+}
+
 static void test_alter_overtakes_plan(void **state)
 {
     struct command alter = {.type = COMMAND_ALTER_TABLE, .alter_table = {.db = "d", .table = "t"}};
@@ -341,6 +354,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_windows, setup, teardown),
         cmocka_unit_test_setup_teardown(test_start_before_the_calendar, setup, teardown),
         cmocka_unit_test_setup_teardown(test_clock_jump_drops_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_precommit_keeps_only_its_own_partition, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_alter_overtakes_plan, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

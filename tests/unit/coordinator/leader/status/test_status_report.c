@@ -154,6 +154,8 @@ static void expect_problems_of_objects(void)
     CASE((o->has_one_replica = true, f.participant_count = 1), FINE);
     CASE(o->unpublished_s = 61, "working partial publish_stuck");
     CASE(o->open_s = 1801, FINE " transaction_stuck");
+    CASE(o->has_expired = true, FINE " precommit_expired");
+    CASE(o->blocks_rebucketing = true, FINE " rebucketing_waiting");
     assert_non_null(strstr(json, "tidegate txn abort --db d --txn 7`\""));
     CASE(o->is_paused = true, FINE " routine_load_paused");
     CASE(o->is_retrying = true, FINE " routine_load_retrying");

@@ -137,6 +137,122 @@ static void test_precommit_timeout(void **state)
     assert_int_equal(f->sweep.aborts[0].expect_state, TXN_PRECOMMITTED);
 }
 
+/* Precommits a load of 10 rows into the first tablet, or an empty one. */
+static txn_id precommit(struct fixture *f, const char *table, const char *label, bool has_rows)
+{
+    assert_int_equal(state_builder_begin(&f->b, 1, "d", table, label, true), 0);
+    const txn_id txn = f->b.last.txn;
+    assert_int_equal(state_builder_done(&f->b, txn, f->b.last.rowset, has_rows, 1), 0);
+    return txn;
+}
+
+static uint32_t sweep_after(struct fixture *f, uint64_t ms, uint64_t timeout_ms)
+{
+    state_builder_elapse(&f->b, ms);
+    txn_sweep_close(&f->sweep);
+    txn_sweeper_plan(&f->b.state, &f->health, &(struct txn_sweeper_options){timeout_ms},
+                     f->b.state.elapsed_ms, NOW_MS, &f->sweep);
+    for (uint32_t i = 0; i < f->sweep.abort_count; i++) {
+        const struct command command = txn_sweeper_command(&f->b.state, &f->sweep.aborts[i]);
+
+        assert_int_equal(state_builder_apply(&f->b, &command), 0);
+    }
+    return f->sweep.abort_count;
+}
+
+static const struct expired_precommits *expired(struct fixture *f)
+{
+    return &catalog_database(&f->b.state.catalog, "d")->expired_precommits;
+}
+
+static uint64_t reported(struct fixture *f)
+{
+    return expired_precommits_count(expired(f), f->b.state.elapsed_ms);
+}
+
+static void test_expiry_with_rows_is_reported_for_seven_days(void **state)
+{
+    struct fixture *f = *state;
+    const txn_id lost = precommit(f, "t", "lost", true);
+
+    precommit(f, "t", "empty", false);
+    assert_int_equal(state_builder_finish(&f->b, COMMAND_TXN_ABORT, precommit(f, "t", "own", true)),
+                     0);
+    assert_int_equal(sweep_after(f, HOUR_MS, HOUR_MS), 2);
+    assert_int_equal(state_builder_evict(&f->b, lost), 0);
+    state_builder_verify(&f->b);
+    state_builder_elapse(&f->b, UINT64_C(7) * 24 * HOUR_MS - 1);
+    assert_int_equal(reported(f), 1);
+    assert_string_equal(expired(f)->list[0].label, "lost");
+    state_builder_elapse(&f->b, 1);
+    assert_int_equal(reported(f), 0);
+}
+
+static void test_expiries_beyond_the_list_are_counted(void **state)
+{
+    struct fixture *f = *state;
+    struct command dismiss = {.type = COMMAND_TXN_DISMISS,
+                              .dismiss.db = catalog_database(&f->b.state.catalog, "d")->id};
+
+    for (int i = 0; i < EXPIRED_PRECOMMITS_MAX + 2; i++) {
+        dismiss.dismiss.txn = precommit(f, "t", "again", true);
+        assert_int_equal(sweep_after(f, 1, 1), 1);
+    }
+    state_builder_verify(&f->b);
+    assert_int_equal(expired(f)->count, EXPIRED_PRECOMMITS_MAX);
+    assert_int_equal(state_builder_apply(&f->b, &dismiss), 0);
+    assert_int_equal(state_builder_apply(&f->b, &dismiss), TG_NOT_FOUND);
+    assert_int_equal(reported(f), EXPIRED_PRECOMMITS_MAX + 1);
+    dismiss.dismiss.txn = 0;
+    assert_int_equal(state_builder_apply(&f->b, &dismiss), 0);
+    assert_int_equal(reported(f), 0);
+    state_builder_verify(&f->b);
+}
+
+static void test_expiry_is_not_listed_below_its_level(void **state)
+{
+    struct fixture *f = *state;
+
+    f->b.state.feature_level = FEATURE_LEVEL_MIN;
+    precommit(f, "t", "lost", true);
+    assert_int_equal(sweep_after(f, 1, 1), 1);
+    assert_int_equal(reported(f), 0);
+}
+
+static void test_precommit_keeps_no_purged_table(void **state)
+{
+    struct fixture *f = *state;
+    const struct command recycle = {.type = COMMAND_DROP_TABLE,
+                                    .name = {"d", "r", .force = true, .recycle_s = 86400}};
+    const table_id purged = state_builder_find(&f->b, "d", "t")->id;
+
+    state_builder_table(&f->b, &(struct state_builder_table){"d", "r", 1, .replication = 1});
+    precommit(f, "r", "recoverable", true);
+    precommit(f, "t", "purged", true);
+    assert_int_equal(state_builder_apply(&f->b, &recycle), 0);
+    assert_int_equal(state_builder_name(&f->b, COMMAND_DROP_TABLE, "d", "t", false, true), 0);
+    assert_int_equal(sweep_after(f, 0, UINT64_MAX), 0);
+    assert_int_equal(sweep_after(f, SWEEP_PURGED_MS, UINT64_MAX), 1);
+    assert_null(catalog_table_by_id(&f->b.state.catalog, purged));
+    assert_int_equal(reported(f), 0);
+}
+
+/* The mark stays below the precommit, so it cannot be what allows the collection. */
+static void test_garbage_is_collected_beside_an_abandoned_precommit(void **state)
+{
+    struct fixture *f = *state;
+    const txn_id abandoned = precommit(f, "t", "abandoned", true);
+    const txn_id aborted = precommit(f, "t", "aborted", true);
+
+    assert_int_equal(state_builder_finish(&f->b, COMMAND_TXN_ABORT, aborted), 0);
+    const txn_id committed = state_builder_load(&f->b, "d", "t", "committed");
+    assert_int_equal(state_builder_evict(&f->b, committed), 0);
+    assert_int_equal(f->b.state.txn_low_water, abandoned);
+    assert_true(state_staged_is_garbage(&f->b.state, aborted, false));
+    assert_true(state_staged_is_garbage(&f->b.state, committed, false));
+    assert_false(state_staged_is_garbage(&f->b.state, abandoned, false));
+}
+
 static void test_expired_lease_aborts_load(void **state)
 {
     struct fixture *f = *state;
@@ -196,6 +312,11 @@ int main(void)
         TEST(test_dropped_database_aborts),
         TEST(test_prepare_timeout),
         TEST(test_precommit_timeout),
+        TEST(test_expiry_with_rows_is_reported_for_seven_days),
+        TEST(test_expiries_beyond_the_list_are_counted),
+        TEST(test_expiry_is_not_listed_below_its_level),
+        TEST(test_precommit_keeps_no_purged_table),
+        TEST(test_garbage_is_collected_beside_an_abandoned_precommit),
         TEST(test_expired_lease_aborts_load),
         TEST(test_unreported_load_is_aborted),
         TEST(test_new_epoch_aborts_old_loads),

@@ -313,22 +313,110 @@ static txn_id begin_explicit(const char *label)
 
 static void test_releases_loads_and_keeps_its_copy(void **state)
 {
-    const txn_id older = begin_explicit("older"), awaited = copy_beside_a_load();
-    const txn_id newer = begin_explicit("newer"), first = copy.txn;
+    const txn_id older = begin_explicit("older");
+    const struct apply_result awaited = start_load(true, false);
 
     (void)state;
+    assert_int_equal(step(), 0);
+    run_offered_load();
+    const txn_id newer = begin_explicit("newer"), first = copy.txn;
     state_builder_elapse(&b, REBUCKET_HOLD_MS - 100);
     assert_true(holds(newer) && !holds(older));
     state_builder_elapse(&b, 100);
     assert_false(holds(newer));
     assert_int_equal(step(), 0);
     state_builder_elapse(&b, REBUCKET_BEGIN_MS);
+    assert_int_equal(step(), 0);
+    run_offered_load();
+    assert_false(holds(newer)); /* not twice for the same transaction */
     assert_int_equal(step(), TG_STALE);
-    commit(awaited);
+    assert_int_equal(finish(awaited, SOURCE), 0);
+    assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, awaited.txn, ALL_SLOTS), 0);
     assert_int_equal(horizon_allowed(&b.state, table(), 2), 1);
     assert_int_equal(step(), 0);
     run_offered_load();
     assert_true(is_swapped() && copy.txn == first);
+}
+
+static struct apply_result start_checkpointed(char label)
+{
+    assert_int_equal(begin(label, (struct commit_options){.full_plan = true}, true), 0);
+    return b.last;
+}
+
+static bool holds_new_loads(void)
+{
+    return holds(0);
+}
+
+static void test_holds_loads_only_at_a_checkpoint(void **state)
+{
+    const struct apply_result first = start_checkpointed('1'), second = start_checkpointed('2');
+
+    (void)state;
+    assert_int_equal(step(), 0);
+    run_offered_load();
+    assert_false(holds_new_loads());
+    state_builder_elapse(&b, 60000);
+    assert_int_equal(step(), TG_STALE);
+    assert_int_equal(rebucket_waits_for(&b.state, table(), b.state.elapsed_ms)->id, first.txn);
+
+    /* A job with more frequent checkpoints starts no hold, which the others would outlast. */
+    const struct apply_result frequent = start_checkpointed('3');
+    assert_int_equal(finish(frequent, SOURCE), 0);
+    assert_false(holds_new_loads());
+    assert_int_equal(state_builder_finish(&b, COMMAND_TXN_ABORT, frequent.txn), 0);
+
+    assert_int_equal(finish(second, 0x2), 0);
+    assert_true(holds_new_loads());
+    assert_int_equal(finish(first, 0x1), 0);
+    commit(first.txn);
+    commit(second.txn);
+    run_offered_load();
+    assert_true(is_swapped());
+}
+
+static void test_holds_no_loads_for_a_precommit(void **state)
+{
+    (void)state;
+    copy_beside_a_load();
+    assert_false(holds_new_loads());
+    state_builder_elapse(&b, REBUCKET_HOLD_MS);
+    assert_int_equal(finish(start_checkpointed('1'), SOURCE), 0);
+    assert_false(holds_new_loads());
+    assert_int_equal(step(), TG_STALE);
+}
+
+static void test_abandoned_precommit_keeps_no_versions(void **state)
+{
+    const txn_id abandoned = copy_beside_a_load();
+    const struct apply_result other = start_checkpointed('1');
+
+    (void)state;
+    assert_int_equal(finish(other, SOURCE), 0);
+    commit(other.txn);
+    state_builder_elapse(&b, REBUCKET_HOLD_MS);
+    assert_int_equal(step(), 0); /* to rest */
+    state_builder_elapse(&b, 2 * REBUCKET_HOLD_MS);
+    assert_int_equal(step(), 0); /* to catch up */
+    run_offered_load();
+    const struct apply_result later = start_checkpointed('2');
+    assert_int_equal(finish(later, SOURCE), 0);
+    commit(later.txn);
+    assert_int_equal(horizon_allowed(&b.state, table(), 3), 2);
+
+    state_builder_elapse(&b, REBUCKET_ABANDONED_MS);
+    assert_int_equal(step(), 0);
+    assert_int_equal(horizon_allowed(&b.state, table(), 3), 3);
+    assert_int_equal(table()->tablet_count, 3);
+    state_builder_verify(&b);
+    assert_int_equal(step(), TG_STALE);
+    assert_int_equal(rebucket_waits_for(&b.state, table(), b.state.elapsed_ms)->id, abandoned);
+
+    assert_int_equal(state_builder_finish(&b, COMMAND_TXN_ABORT, abandoned), 0);
+    assert_int_equal(step(), 0);
+    run_offered_load();
+    assert_true(is_swapped());
 }
 
 static void test_each_change_is_copied_once(void **state)
@@ -429,6 +517,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_tables_take_turns, setup, teardown),
         cmocka_unit_test_setup_teardown(test_releases_loads_and_keeps_its_copy, setup, teardown),
         cmocka_unit_test_setup_teardown(test_copy_outlasts_the_participant_of_a_catch_up, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_holds_loads_only_at_a_checkpoint, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_holds_no_loads_for_a_precommit, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_abandoned_precommit_keeps_no_versions, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_each_change_is_copied_once, setup, teardown),
         cmocka_unit_test_setup_teardown(test_failed_catch_ups_are_repeated_but_not_forever, setup,
