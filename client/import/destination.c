@@ -191,9 +191,14 @@ int destination_check_loaded(struct destination *d, bool is_derived)
                     "a leader of an earlier release cannot tell whether the table has the rows of "
                     "label %s; check the table, or finish the upgrade",
                     d->label);
-    return err != 0
-               ? tg_wrap(&d->msg, err, "nothing was loaded, because the label has committed before")
-               : 0;
+    if (err == 0)
+        return 0;
+    /* A load of several files takes the derived label of each with an empty transaction. The server then
+     * advises another label, although the table may have the rows. */
+    return tg_wrap(&d->msg, err, "nothing was loaded, because %s",
+                   is_derived ? "this input was sent before, alone or with other files; give a new "
+                                "--label only if the table lacks its rows"
+                              : "the label has committed before");
 }
 
 static int two_phase(struct destination *d, const char *headers)
