@@ -268,6 +268,20 @@ def test_commit_of_lost_rows_fails(cluster):
 
 
 @pytest.mark.long
+def test_rows_for_a_dropped_table_are_no_loss(cluster):
+    c = start(cluster, participants=1)
+    txns = {}
+    for table in "dropped", "kept":
+        create(c, table, buckets=1, replicas=1)
+        txns[table] = precommit(c, table, rows_of(8))
+    c.sql("DROP TABLE d.dropped FORCE")
+    replace_disk(c.participants[0])
+    problem = wait_until("the loss is reported", lambda: problems(c).get("precommitted_rows_lost"))
+    # The action names the oldest transaction that has the problem.
+    assert f"--txn {txns['kept']}`" in problem["action"]
+
+
+@pytest.mark.long
 def test_rejoined_directory_gives_its_rows_back(cluster):
     c = start(cluster, participants=1)
     create(c, "t", replicas=1)

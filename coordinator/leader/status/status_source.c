@@ -424,8 +424,12 @@ static void collect_txns(struct status_source *source, const struct state *state
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next) {
         const uint64_t age_s = seconds_since(txn->begin_elapsed_ms, elapsed_ms);
         char detail[DETAIL_BYTES];
+        /* Rows for a dropped table are no loss, because their commit fails anyway. */
+        const bool has_lost_rows = txn->state == TXN_PRECOMMITTED &&
+                                   has_live_table(&state->catalog, txn) &&
+                                   precommit_find_lost(txn) != NULL;
 
-        if (txn->state == TXN_PRECOMMITTED && precommit_find_lost(txn) != NULL)
+        if (has_lost_rows)
             add_txn(source, &state->catalog, txn, (struct object_facts){.has_lost_rows = true});
         else if (age_s > STATUS_OPEN_S && !rebucket_owns(txn))
             add_txn(source, &state->catalog, txn,
