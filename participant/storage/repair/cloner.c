@@ -26,6 +26,7 @@ enum work_priority {
 };
 
 enum { ALONE_WORKERS = CLONER_THREADS + 1 + CLONER_SMALL, WORKERS = ALONE_WORKERS + CLONER_GROUPS };
+enum { POOL_ITEMS = WORKERS + 1 /* the workers, and one round of MSG_CLONE_STAGED */ };
 
 /* A tablet's latest round. */
 struct work {
@@ -519,9 +520,8 @@ struct cloner *cloner_open(const struct cloner_options *options)
 {
     struct cloner *c = tg_must_calloc(1, sizeof *c);
     const struct thread_pool_options pool_options = {.threads_min = CLONER_THREADS,
-                                                     .threads_max =
-                                                         WORKERS + 1, /* and run_staged */
-                                                     .queue_max = WORKERS + 1,
+                                                     .threads_max = POOL_ITEMS,
+                                                     .queue_max = POOL_ITEMS,
                                                      .on_idle = on_idle,
                                                      .data = c};
 
