@@ -40,7 +40,8 @@ int destination_take_label(struct destination *destination);
 /* TG_REFUSED if is_from_backup, because labels that are derived from the creation time then differ. */
 int destination_check_unrestored(struct destination *destination);
 /* Asks the server about a committed label. TG_REFUSED unless it loaded this table and was not undone.
- * Its age does not matter if it is derived from the input, because the input is then the same. */
+ * Its age does not matter if it is derived from the input, because the input is then the same.
+ * Such a label is also refused if a truncation or an overwrite may have removed its rows. */
 int destination_check_loaded(struct destination *destination, bool is_derived);
 /* `operation` is "commit", "precommit" or "abort". Repeats the request if it gets no response. */
 int destination_end(struct destination *destination, const char *operation);

@@ -548,7 +548,7 @@ def test_running_again(tool):
         assert "Already loaded" in tool.load("t", "k\n1\n", "--create")
         assert tool.rows("t") == [[1]]
         tool.c.sql("TRUNCATE TABLE d.t")
-        assert "Already loaded" in tool.load("t", "k\n1\n")  # a retry must not bring the rows back
+        assert "may have removed" in tool.load("t", "k\n1\n", status=1)
         tool.c.sql("DROP TABLE d.t")
 
     for body in "k\n1\n", "k\n2\n":
@@ -563,6 +563,21 @@ def test_running_again(tool):
     for expected in "Loaded", "Already used: label left_open":
         assert expected in tool.load("t", "k\n1\n", "--create", "-lleft_open")
     assert "the same table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
+
+
+def test_running_again_after_a_partition_was_replaced(tool):
+    tool.c.sql("CREATE DATABASE IF NOT EXISTS d")
+    tool.c.sql(
+        "CREATE TABLE d.t (k INT NOT NULL) DUPLICATE KEY(k) PARTITION BY RANGE(k) "
+        "(PARTITION low VALUES LESS THAN ('10'), PARTITION high VALUES LESS THAN ('20')) "
+        "DISTRIBUTED BY HASH(k) BUCKETS 2"
+    )
+    assert "Loaded 1 row" in tool.load("t", "k\n1\n")
+    tool.c.load_ok("t", b"11\n", {"overwrite": "true", "partitions": "high"})
+    assert "Already loaded" in tool.load("t", "k\n1\n")
+    tool.c.sql("TRUNCATE TABLE d.t PARTITION (low)")
+    tool.c.load_ok("t", b"12\n", {"overwrite": "true", "partitions": "high"})
+    assert "version 3 of table t" in tool.load("t", "k\n1\n", status=1)
 
 
 def test_sets_that_share_a_file(tool):
