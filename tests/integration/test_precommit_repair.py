@@ -71,7 +71,7 @@ def admin(c, verb, node):
 
 
 def assert_names_txn(text, txn, label):
-    assert f"transaction [{txn}] (database d, label {label})" in text
+    assert f"transaction [{txn}] with label {label}" in text
     assert f"`tidegate txn abort --db d --txn {txn}`" in text
 
 

@@ -125,12 +125,13 @@ static unsigned copies_of(const struct tablet *tablet, node_id node, bool is_emp
 
 static int fail_last_seal(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
 {
-    const struct precommit_phrases phrases = precommit_phrases_of(&state->catalog, txn);
+    const struct precommit_text text = precommit_describe(state, txn, NULL);
 
-    return tg_fail(msg, TG_CONFLICT,
-                   "no running participant has its rows of %s; %s ends that transaction, but loses "
-                   "its rows",
-                   phrases.name, phrases.abort);
+    return tg_fail(
+        msg, TG_CONFLICT,
+        "no running participant has its rows of %s; `%s` ends that transaction, but loses "
+        "its rows",
+        text.name, text.abort);
 }
 
 int replace_check_copies(const struct state *state, node_id node, bool is_empty,

@@ -12,6 +12,7 @@
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/dependents.h"
+#include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/machine/state/views.h"
 

@@ -11,7 +11,7 @@
 #include "coordinator/machine/apply/partitions.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/auto_increment.h"
-#include "coordinator/machine/state/dependents.h"
+#include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/rebucket.h"
 
 /* With each load of a copy, a longer one counts as short, and a rest lasts longer. */

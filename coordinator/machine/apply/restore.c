@@ -14,6 +14,7 @@
 #include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/partitions.h"
+#include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/read_point.h"
 #include "coordinator/machine/state/recycle_bin.h"
 #include "coordinator/machine/state/table_schemas.h"

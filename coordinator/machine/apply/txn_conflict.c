@@ -12,7 +12,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/machine/apply/txn_check.h"
-#include "coordinator/machine/state/dependents.h"
+#include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/read_point.h"
 
 static int fail_condition(const struct table *table, const char *header, version_t given,

@@ -83,17 +83,17 @@ static int check_loads(const struct txn *txn, struct tg_errmsg *msg)
 
 /* Every rowset must still have at least one sealed copy. Connectors take "is already" and "not
  * found" after the id for success, so the message must have neither. */
-static int check_copies(const struct catalog *catalog, const struct txn *txn, struct tg_errmsg *msg)
+static int check_copies(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
 {
     const struct txn_load_tablet *lost = precommit_find_lost(txn);
     if (lost == NULL)
         return 0;
-    const struct precommit_phrases phrases = precommit_phrases_of(catalog, txn);
+    const struct precommit_text text = precommit_describe(state, txn, NULL);
     return tg_fail(msg, TG_QUORUM,
                    "cannot commit %s: every copy of its rows in tablet %" PRIu64
-                   " of table %s is lost; abort it with %s, and load all its rows again",
-                   phrases.name, lost->tablet, catalog_tablet(catalog, lost->tablet)->table->name,
-                   phrases.abort);
+                   " of table %s is lost; abort it with `%s`, and load all its rows again",
+                   text.name, lost->tablet,
+                   catalog_tablet(&state->catalog, lost->tablet)->table->name, text.abort);
 }
 
 /* Only the job knows whether all its objects are loaded. */
@@ -176,7 +176,7 @@ int txn_check_commit(const struct state *state, const struct txn *txn,
     if (err == 0 && txn->state == TXN_PREPARE)
         err = txn_check_quorum(state, txn, msg);
     if (err == 0)
-        err = check_copies(&state->catalog, txn, msg);
+        err = check_copies(state, txn, msg);
     if (err == 0)
         err = txn_check_conflicts(state, txn, msg);
     if (err == 0)

@@ -7,7 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/catalog/declared_type.h"
-#include "coordinator/machine/state/dependents.h"
+#include "coordinator/machine/state/precommit.h"
 
 /* For a column that was declared smaller than BIGINT. */
 enum { NARROW_SHARES = 1024 };

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "coordinator/machine/state/txn_access.h"
+#include "coordinator/machine/state/precommit.h"
 
 static bool advance(const struct state *state, struct dependent *d)
 {
@@ -38,23 +38,6 @@ bool dependents_next(const struct state *state, const struct table *table, struc
         if (table == NULL || d->table == table->id)
             return true;
     return false;
-}
-
-struct precommit_text precommit_describe(const struct state *state, const struct txn *txn,
-                                         const char *user)
-{
-    const struct database *db = catalog_stored_database(&state->catalog, txn->db);
-    const bool shows_label =
-        user != NULL ? txn_allows(state, txn, user, PRIV_ALL) : txn->table_count == 1;
-    struct precommit_text text;
-
-    snprintf(text.name, sizeof text.name, "transaction [%" PRIu64 "]%s%s", txn->id,
-             shows_label ? " with label " : "", shows_label ? txn->label : "");
-    snprintf(text.remedy, sizeof text.remedy,
-             "commit the transaction first; its rows can be lost if you abort it "
-             "(tidegate txn abort --db %s --txn %" PRIu64 ")",
-             db != NULL ? db->name : "DB", txn->id);
-    return text;
 }
 
 int dependent_refuse(const struct state *state, const struct dependent *d, const char *failure,

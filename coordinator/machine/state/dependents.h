@@ -31,17 +31,6 @@ struct dependent {
  * many tables makes one pass with NULL, which lists the dependents of all tables. */
 bool dependents_next(const struct state *state, const struct table *table, struct dependent *d);
 
-/* The words for a precommitted transaction in a message about what has to wait for it. */
-struct precommit_text {
-    char name[LABEL_BYTES + 48];   /* "transaction [7] with label l" */
-    char remedy[NAME_BYTES + 160]; /* how to end the transaction, and what that can lose */
-};
-
-/* The label appears only if `user` may see it. Pass NULL for a message that is stored with one of the
- * transaction's tables, where all users of that table can read it. */
-struct precommit_text precommit_describe(const struct state *state, const struct txn *txn,
-                                         const char *user);
-
 /* Returns TG_REFUSED for a job or a precommitted load of a live table. The message starts with
  * `failure`, names the dependent, and says how to end it, or to add FORCE if `has_force`. */
 int dependent_refuse(const struct state *state, const struct dependent *d, const char *failure,

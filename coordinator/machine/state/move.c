@@ -111,12 +111,12 @@ static int check_copies(const struct state *state, const struct txn *txn, node_i
             if (tablet == NULL || !depends_on(tablet, part->sealed, node) ||
                 (part->sealed >> tablet_slot(tablet, node) & 1) == 0)
                 continue;
-            const struct precommit_phrases phrases = precommit_phrases_of(&state->catalog, txn);
+            const struct precommit_text text = precommit_describe(state, txn, NULL);
             return tg_fail(msg, TG_REFUSED,
                            "participant %u has the only copy of the rows that %s wrote to tablet "
-                           "%" PRIu64 "; start the participant, or run %s, which loses the "
+                           "%" PRIu64 "; start the participant, or run `%s`, which loses the "
                            "transaction's rows",
-                           node, phrases.name, tablet->id, phrases.abort);
+                           node, text.name, tablet->id, text.abort);
         }
     return 0;
 }

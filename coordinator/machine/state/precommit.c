@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "common/base/check.h"
+#include "coordinator/machine/state/txn_access.h"
 
 const struct txn_load_tablet *precommit_find_lost(const struct txn *txn)
 {
@@ -16,30 +17,33 @@ const struct txn_load_tablet *precommit_find_lost(const struct txn *txn)
     return NULL;
 }
 
-struct precommit_phrases precommit_phrases_of(const struct catalog *catalog, const struct txn *txn)
+struct precommit_text precommit_describe(const struct state *state, const struct txn *txn,
+                                         const char *user)
 {
-    const struct database *database = catalog_stored_database(catalog, txn->db);
-    const char *db = database != NULL ? database->name : "";
-    struct precommit_phrases phrases;
+    const struct database *db = catalog_stored_database(&state->catalog, txn->db);
+    const bool shows_label =
+        user != NULL ? txn_allows(state, txn, user, PRIV_ALL) : txn->table_count == 1;
+    struct precommit_text text;
 
-    snprintf(phrases.name, sizeof phrases.name, "transaction [%" PRIu64 "] (database %s, label %s)",
-             txn->id, db, txn->label);
-    snprintf(phrases.abort, sizeof phrases.abort, "`tidegate txn abort --db %s --txn %" PRIu64 "`",
-             db, txn->id);
-    return phrases;
+    snprintf(text.name, sizeof text.name, "transaction [%" PRIu64 "]%s%s", txn->id,
+             shows_label ? " with label " : "", shows_label ? txn->label : "");
+    snprintf(text.abort, sizeof text.abort, "tidegate txn abort --db %s --txn %" PRIu64,
+             db != NULL ? db->name : "DB", txn->id);
+    snprintf(text.remedy, sizeof text.remedy,
+             "commit the transaction first; its rows can be lost if you abort it (%s)", text.abort);
+    return text;
 }
 
-void precommit_explain_wait(const struct catalog *catalog, const struct txn *txn,
-                            struct tg_errmsg *msg)
+void precommit_explain_wait(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
 {
-    const struct precommit_phrases phrases = precommit_phrases_of(catalog, txn);
+    const struct precommit_text text = precommit_describe(state, txn, NULL);
 
-    tg_fail(msg, TG_BUSY, "%s %s; %s ends the wait, but loses its rows", phrases.name,
+    tg_fail(msg, TG_BUSY, "%s %s; `%s` ends the wait, but loses its rows", text.name,
             txn->state == TXN_PRECOMMITTED
                 ? "is precommitted, and its rows are not on enough replicas yet; copying them "
                   "needs the participants to be running and to have space"
                 : "began before the change, and is still open",
-            phrases.abort);
+            text.abort);
 }
 
 static void adjust(uint32_t *count, bool adds)

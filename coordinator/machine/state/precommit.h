@@ -8,21 +8,25 @@
 #ifndef TG_COORDINATOR_MACHINE_STATE_PRECOMMIT_H
 #define TG_COORDINATOR_MACHINE_STATE_PRECOMMIT_H
 
-#include "coordinator/machine/state/catalog.h"
-#include "coordinator/machine/state/txn.h"
+#include "coordinator/machine/state/state.h"
 
 /* Returns a rowset of the open transaction that no replica has any more, or NULL. */
 const struct txn_load_tablet *precommit_find_lost(const struct txn *txn);
 
-/* Phrases for the messages about an open transaction. */
-struct precommit_phrases {
-    char name[64 + NAME_BYTES + LABEL_BYTES]; /* transaction [7] (database d, label l) */
-    char abort[64 + NAME_BYTES];              /* `tidegate txn abort --db d --txn 7` */
+/* The words for an open transaction in a message about what has to wait for it. */
+struct precommit_text {
+    char name[LABEL_BYTES + 48];   /* "transaction [7] with label l" */
+    char abort[NAME_BYTES + 64];   /* "tidegate txn abort --db d --txn 7" */
+    char remedy[NAME_BYTES + 160]; /* how to end a precommitted one, and what that can lose */
 };
-struct precommit_phrases precommit_phrases_of(const struct catalog *catalog, const struct txn *txn);
+
+/* The label appears only if `user` may see it. Pass NULL for a message that all users of one of the
+ * transaction's tables may read. */
+struct precommit_text precommit_describe(const struct state *state, const struct txn *txn,
+                                         const char *user);
 /* Says why a move or a change of replication waits for the open transaction, and what ends the
  * wait. */
-void precommit_explain_wait(const struct catalog *catalog, const struct txn *txn,
+void precommit_explain_wait(const struct state *state, const struct txn *txn,
                             struct tg_errmsg *msg);
 
 /* ---- Modification, for coordinator/machine/apply and coordinator/machine/snapshot ---- */

@@ -145,8 +145,7 @@ int op_nodes(const struct op_call *call, struct json_writer *out, struct tg_errm
     if (counts.blocker != 0) {
         struct tg_errmsg reason;
 
-        precommit_explain_wait(&state->catalog, txn_table_find(&state->txns, counts.blocker),
-                               &reason);
+        precommit_explain_wait(state, txn_table_find(&state->txns, counts.blocker), &reason);
         json_member_str(out, "moves_wait_reason", reason.text);
     }
     json_writer_object_end(out);

@@ -115,7 +115,7 @@ static int list_replication(const struct op_call *call, struct result *out, stru
     result_uint(out, replication_count_changing(table));
     result_uint_or_null(out, blocker != NULL ? blocker->id : 0);
     if (blocker != NULL)
-        precommit_explain_wait(&op_state(call)->catalog, blocker, &reason);
+        precommit_explain_wait(op_state(call), blocker, &reason);
     result_text(out, blocker != NULL ? reason.text : NULL);
     return 0;
 }
