@@ -209,6 +209,13 @@ static void http_connection_end_body(struct http_exchange *exchange)
     http_connection_wake(exchange->connection);
 }
 
+static bool starts_with_content(struct http_body body, const uint8_t *at, const uint8_t *end)
+{
+    struct slice piece;
+
+    return http_body_next(&body, &at, end, &piece) == HTTP_BODY_PIECE;
+}
+
 /* Decodes as much of the body as the exchange accepts. Returns the bytes consumed. */
 static size_t http_connection_handle_body(struct http_connection *connection, const uint8_t *bytes,
                                           size_t len)
@@ -216,6 +223,8 @@ static size_t http_connection_handle_body(struct http_connection *connection, co
     struct http_exchange *exchange = connection->exchange;
     const uint8_t *at = bytes;
     const uint8_t *end = bytes + len;
+    if (exchange->peeking && starts_with_content(exchange->body, at, end))
+        exchange->paused = true;
     /* Runs even without input, because the sink of an empty body still needs on_end. */
     while (http_exchange_wants_body(exchange)) {
         struct slice piece = {0};

@@ -80,7 +80,7 @@ void http_exchange_read_body(struct http_exchange *exchange, const struct http_b
         return;
     bool resuming = exchange->has_sink;
     exchange->has_sink = true;
-    exchange->paused = false;
+    exchange->paused = exchange->peeking = false;
     exchange->sink = *sink;
     if (resuming) {
         http_connection_wake(connection);
@@ -96,6 +96,12 @@ void http_exchange_read_body(struct http_exchange *exchange, const struct http_b
         buf_append_str(&connection->out, "HTTP/1.1 100 Continue\r\n\r\n");
     http_exchange_defer_end(exchange);
     http_connection_wake(connection);
+}
+
+void http_exchange_peek_body(struct http_exchange *exchange, const struct http_body_sink *sink)
+{
+    http_exchange_read_body(exchange, sink);
+    exchange->peeking = true;
 }
 
 void http_exchange_allow_slow_body(struct http_exchange *exchange)

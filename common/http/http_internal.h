@@ -50,6 +50,7 @@ struct http_exchange {
     bool body_seen;   /* at least one byte was received */
     bool body_done;   /* complete */
     bool body_failed; /* will never be complete */
+    bool peeking;     /* see http_exchange_peek_body */
     uint64_t dropped;
     bool slow_body;            /* it has no deadline */
     uint64_t body_deadline_ms; /* set with the sink */

@@ -158,6 +158,9 @@ void http_exchange_on_close(struct http_exchange *exchange, void (*on_close)(voi
 void http_exchange_probe(struct http_exchange *exchange);
 /* Starts or resumes delivering the body to sink, which is copied. */
 void http_exchange_read_body(struct http_exchange *exchange, const struct http_body_sink *sink);
+/* Like http_exchange_read_body, but pauses before the first on_body, until http_exchange_read_body is
+ * called. The sink thus learns only whether the body is empty or broken. */
+void http_exchange_peek_body(struct http_exchange *exchange, const struct http_body_sink *sink);
 /* Exempts the body from idle_timeout_ms. For a handler that streams it and has its own deadline. */
 void http_exchange_allow_slow_body(struct http_exchange *exchange);
 /* Backpressure: on_body is not called while paused. At most 64 KiB of input is buffered. */

@@ -222,6 +222,7 @@ struct upload {
     struct load *load;
     bool is_plain;   /* it came through _load */
     bool receiving;  /* the exchange is delivering the body */
+    bool has_peeked; /* at the body, to learn whether it is empty */
     bool needs_body; /* require_body is set, and nothing has arrived yet */
     struct body_queue queue;
     struct load_source source;
@@ -279,9 +280,9 @@ static void on_upload_close(void *data)
     load_cancel(upload->load);
 }
 
-static void receive_body(void *data)
+static void attach_sink(struct upload *upload,
+                        void (*attach)(struct http_exchange *, const struct http_body_sink *))
 {
-    struct upload *upload = data;
     struct http_body_sink sink = {
         .on_body = on_body, .on_end = on_body_end, .on_abort = on_body_abort, .data = upload};
 
@@ -289,7 +290,12 @@ static void receive_body(void *data)
     if (upload->exchange == NULL)
         return;
     http_exchange_allow_slow_body(upload->exchange); /* Flink keeps one open between checkpoints */
-    http_exchange_read_body(upload->exchange, &sink);
+    attach(upload->exchange, &sink);
+}
+
+static void receive_body(void *data)
+{
+    attach_sink(data, http_exchange_read_body);
 }
 
 static void on_accept(struct loop_call *call)
@@ -365,15 +371,14 @@ static void probe_client(void *data)
         http_exchange_probe(upload->exchange);
 }
 
+/* Leaves any content with the connection, because nothing is charged for the queue of a waiting load. */
 static bool probe_empty(void *data)
 {
     struct upload *upload = data;
 
-    if (upload->source.accept != NULL) {
-        upload->source.accept = NULL; /* the body must be asked for only once */
-        body_queue_pause_early(&upload->queue);
-        receive_body(upload);
-    }
+    if (!upload->has_peeked)
+        attach_sink(upload, http_exchange_peek_body);
+    upload->has_peeked = true;
     return body_queue_is_empty_input(&upload->queue);
 }
 

@@ -212,13 +212,6 @@ bool body_queue_peek(struct body_queue *queue, struct slice *body)
     return whole;
 }
 
-void body_queue_pause_early(struct body_queue *queue)
-{
-    pthread_mutex_lock(&queue->lock);
-    queue->full = 1;
-    pthread_mutex_unlock(&queue->lock);
-}
-
 bool body_queue_is_empty_input(struct body_queue *queue)
 {
     pthread_mutex_lock(&queue->lock);

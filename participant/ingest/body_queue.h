@@ -62,8 +62,6 @@ size_t body_queue_limit(struct body_queue *queue, bool is_short);
 /* Gets the whole input without consuming it. Returns false unless it has ended without an error, is
  * unread and fits one chunk. */
 bool body_queue_peek(struct body_queue *queue, struct slice *body);
-/* Before the first push: makes the producer pause after its first bytes, until body_queue_limit(). */
-void body_queue_pause_early(struct body_queue *queue);
 /* Before the first read: whether the input has ended without an error and without any bytes. */
 bool body_queue_is_empty_input(struct body_queue *queue);
 /* Whether reading a whole chunk would not block. */

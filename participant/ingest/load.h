@@ -195,8 +195,8 @@ struct load_request {
     /* Set for uploads; called on the loop while the load is queued. Should lead to load_cancel() if
      * the client has gone. */
     void (*probe_client)(void *data);
-    /* Optional; called on the loop while an upload of unknown length is queued for memory. Asks for the
-     * first bytes of the input, and returns whether the input has ended without any. */
+    /* Optional; called on the loop while an upload of unknown length is queued for memory. Asks the client
+     * for the input without buffering it, and returns whether the input has ended without any bytes. */
     bool (*probe_empty)(void *data);
     /* Optional; called on any thread. Must make source->read fail instead of block. */
     void (*interrupt)(void *data);

@@ -177,7 +177,7 @@ def test_upload_without_its_minimum_stays_queued(cluster):
         assert end_upload(begin_upload(stack, node))["Message"] == "OK"
         c.load_ok("other", b"1\ta\n" * 15000)
 
-        with tide.send(node.http, "PUT", PATH, {"Transfer-Encoding": "chunked"}, chunk(b"1")):
+        with tide.send(node.http, "PUT", PATH, {"Transfer-Encoding": "chunked"}):
             wait_until("another is queued", lambda: queued() == 2)
         wait_until("it is dropped with its client", lambda: queued() == 1)
         for framing in ({"Content-Length": MIB}, {"Transfer-Encoding": "chunked"}):
@@ -188,3 +188,20 @@ def test_upload_without_its_minimum_stays_queued(cluster):
         assert end_upload(uploads[0])["Message"] == "OK"
         assert late.result()["Message"] == "OK"
     assert_rows(c, rows, 1)
+
+
+@pytest.mark.unsanitized
+def test_queued_uploads_hold_no_uncounted_input(cluster):
+    c, node = start(cluster, "memory_bytes=64m", 1)
+    count = 400
+    uncounted = lambda: node.memory_kib() * 1024 - node.metric("tidegate_memory_bytes")
+    with contextlib.ExitStack() as stack:
+        for _ in range(7):
+            begin_upload(stack, node)
+        uploads = [begin_upload(stack, node) for _ in range(count)]
+        assert node.metric("tidegate_loads_queued") == count
+        before = uncounted()
+        for sock in uploads:
+            sock.sendall(chunk(b"1" * 60000))
+        assert end_upload(begin_upload(stack, node))["Message"] == "OK"
+        assert uncounted() - before < count * 16 * 1024
