@@ -740,20 +740,28 @@ static void make_report(struct load_pipeline *pipeline, struct msg_load_done *me
     }
 }
 
+/* The memory that the load is granted even beyond the limits. */
+static size_t guaranteed_bytes(const struct load_pipeline *pipeline)
+{
+    /* The loop cannot wait for memory. It runs one attempt at a time, and only while there is plenty. */
+    if (pipeline->on_loop)
+        return SIZE_MAX;
+    /* An empty load must pass however many tablets its table has, but its expressions can be of any size. */
+    if (pipeline->request->is_empty)
+        return LOAD_MEMORY_MIN + record_memory(msg_txn_begin_reply_record, &pipeline->plan);
+    return pipeline->minimum_bytes;
+}
+
 static struct memory_account *open_account(struct load_pipeline *pipeline)
 {
-    /* The loop cannot wait for memory. It runs one attempt at a time, and only while there is plenty.
-     * An empty load needs no more than its plan and its schema take. */
-    const bool is_unlimited = pipeline->on_loop || pipeline->request->is_empty;
-
-    return memory_account_open(&(struct memory_account_options){
-        .budget = pipeline->context->memory,
-        .user = fair_share_user(pipeline->request->user),
-        .small_bytes = 2 * LOAD_MEMORY_MIN,
-        .guaranteed_bytes = is_unlimited ? SIZE_MAX : pipeline->minimum_bytes,
-        .prepaid_bytes = pipeline->reserved_bytes,
-        .wait_ms = LOAD_MEMORY_WAIT_MS,
-        .stop = {&pipeline->canceled, &pipeline->live.stopped}});
+    return memory_account_open(
+        &(struct memory_account_options){.budget = pipeline->context->memory,
+                                         .user = fair_share_user(pipeline->request->user),
+                                         .small_bytes = 2 * LOAD_MEMORY_MIN,
+                                         .guaranteed_bytes = guaranteed_bytes(pipeline),
+                                         .prepaid_bytes = pipeline->reserved_bytes,
+                                         .wait_ms = LOAD_MEMORY_WAIT_MS,
+                                         .stop = {&pipeline->canceled, &pipeline->live.stopped}});
 }
 
 static int run_stages(struct load_pipeline *pipeline)

@@ -205,3 +205,11 @@ def test_queued_uploads_hold_no_uncounted_input(cluster):
             sock.sendall(chunk(b"1" * 60000))
         assert end_upload(begin_upload(stack, node))["Message"] == "OK"
         assert uncounted() - before < count * 16 * 1024
+
+
+def test_empty_load_keeps_to_the_budget(cluster):
+    c, _ = start(cluster, "loads_memory_bytes=32m", 1)
+    constants = ",".join(f"t{i}=repeat('x', {1000000 + i})" for i in range(60))
+    used = "+".join(f"instr(t{i}, v)" for i in range(60))
+    response = c.load("t", b"", {"columns": f"k,day,v,{constants},n={used}"})
+    tide.assert_load_failed(response, "memory limit exceeded")
