@@ -12,7 +12,7 @@
 #include "participant/ingest/tablet_router.h"
 
 enum {
-    LOAD_MEMORY_MIN = 4 * 1024 * 1024, /* bytes with which a load of any length can finish */
+    LOAD_MEMORY_MIN = 4 * 1024 * 1024, /* bytes in which a load can work on ordinary rows */
     LOAD_MEMORY_WAIT_MS = 5000         /* for a need that cannot be divided */
 };
 
