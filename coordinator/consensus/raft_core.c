@@ -44,7 +44,6 @@ static void core_propose(struct consensus *consensus, const struct command *comm
                          struct consensus_request *request)
 {
     struct raft_core *core = core_of(consensus);
-    core->proposer.state = consensus_state(consensus);
     proposer_add_command(&core->proposer, command, request);
     core_wake(core);
 }
@@ -189,6 +188,7 @@ void raft_core_init(struct raft_core *core, const struct raft_core_options *opti
                                              "time from proposing a log entry to its outcome",
                                              &metric_buckets_latency, NULL, 0);
     proposer_init(&core->proposer, options->window);
+    core->proposer.state = &core->state;
     core->reads = (struct read_index){
         .proposer = &core->proposer, .ask = options->ask_term, .data = options->data};
     raft_fsm_init(&core->shell, &core->state, options->snapshot_bytes);

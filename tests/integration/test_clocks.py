@@ -313,6 +313,19 @@ def test_times_are_refused_after_a_clock_was_ahead(cluster):
     assert c.scan("t", f"&as_of={now_us(YEAR + HOUR)}") == keys(5)
 
 
+def test_clock_is_corrected_while_the_coordinator_is_stopped(cluster):
+    """No command follows the restart, so only a barrier can record the clock."""
+    c, clocks = start_with_clocks(cluster)
+    load_row(c, 0)
+    clocks.set_all(DAY)
+    load_row(c, 1)
+    c.coordinators[0].kill()
+    clocks.set_all(0)
+    clocks.start(c.coordinators[0])
+    c.wait_ready()
+    assert scan_or_refusal(c, "t", f"&as_of={now_us()}") == MISDATED
+
+
 def test_new_cluster_is_the_way_out_after_a_clock_was_ahead(cluster, tmp_path):
     c, clocks = start_with_clocks(cluster)
     clocks.set_all(YEAR)
