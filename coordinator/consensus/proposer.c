@@ -205,6 +205,14 @@ static bool proposer_clock_is_behind(const struct proposer *proposer, uint64_t t
            clock_is_behind(now.wall_us, timestamp_us);
 }
 
+/* Whether the next entry may end a time in which the cluster was stopped, while a span of unreliable
+ * time was open. Without a reading of the clock, that time would look like a jump of the clock. */
+static bool proposer_resumes_clock_span(const struct proposer *proposer)
+{
+    return !proposer->has_seen_leader && proposer->state != NULL &&
+           clock_spans_is_open(&proposer->state->clock_spans);
+}
+
 struct read_lease proposer_grant_read_lease(struct proposer *proposer, uint64_t term,
                                             struct proposer_time now)
 {
@@ -317,7 +325,8 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
     struct batch_header header = {.timestamp_us = timestamp,
                                   .elapsed_delta_ms = batch->elapsed_delta_ms,
                                   .count = batch->commands.count};
-    if (proposer_clock_is_behind(proposer, timestamp, now)) {
+    if (proposer_clock_is_behind(proposer, timestamp, now) ||
+        proposer_resumes_clock_span(proposer)) {
         header.wall_us = MAX(now.wall_us, 1);
         proposer->changes_total++; /* points under earlier leases may cover times that it refuses */
     }
@@ -366,6 +375,7 @@ void proposer_applied(struct proposer *proposer, struct proposer_batch *batch,
 {
     if (proposer->last_us < state_timestamp_us)
         proposer->last_us = state_timestamp_us;
+    proposer->has_seen_leader = true;
     proposer_end(batch, 0);
 }
 

@@ -70,7 +70,8 @@ struct proposer {
     enum proposer_disk disk;
     const struct state *state; /* if not NULL, its feature level and BATCH_WORK_MAX apply */
     bool leading;
-    uint64_t last_us;         /* upper bound on the timestamps used by any batch so far */
+    bool has_seen_leader; /* since startup: it has followed one, or applied a batch of its own */
+    uint64_t last_us;     /* upper bound on the timestamps used by any batch so far */
     uint64_t elapsed_from_us; /* monotonic time up to which batches account for elapsed time */
     struct request_list waiting;
     struct buf waiting_bytes; /* the waiting commands, encoded back to back */

@@ -338,6 +338,8 @@ static void core_update_role(struct raft_core *core)
     }
     bool wrong = core_clock(core, core_time(core)) == CONSENSUS_CLOCK_WRONG;
     bool leads = state == RAFT_LEADER && !wrong;
+    if (state == RAFT_FOLLOWER && core_leader(&core->consensus) != 0)
+        core->proposer.has_seen_leader = true;
     if (state == RAFT_LEADER && wrong)
         raft_core_step_down(core, "local clock differs from those of the other coordinators");
     if (core->role != CORE_FOLLOWER &&

@@ -393,6 +393,24 @@ def test_clock_that_was_behind_loses_nothing(cluster):
     assert not is_reported(c)
 
 
+def test_downtime_is_not_taken_for_a_corrected_clock(cluster):
+    c, clocks = start_with_clocks(cluster)
+    first = load_row(c, 0)
+    load_row(c, 1)
+    # The clock has always been an hour ahead, so in fact all three loads precede this time.
+    misdated = first + 1
+    clocks.set_all(-HOUR)
+    load_row(c, 2)
+    assert scan_or_refusal(c, "t", f"&as_of={misdated}") == MISDATED
+    c.coordinators[0].kill()
+    clocks.set_all(HOUR)
+    clocks.start(c.coordinators[0])
+    c.wait_ready()
+    assert scan_or_refusal(c, "t", f"&as_of={misdated}") == MISDATED
+    assert c.scan("t", f"&as_of={now_us(HOUR)}") == keys(3)
+    assert not is_reported(c)
+
+
 @pytest.mark.long
 def test_followers_refuse_misdated_times(cluster):
     c, clocks = start_with_clocks(cluster, 3)

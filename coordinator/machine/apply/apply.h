@@ -40,7 +40,7 @@ struct batch_header {
     /* The leader's monotonic time since its previous batch (rule 9: timeouts use elapsed time). */
     uint64_t elapsed_delta_ms;
     uint32_t count; /* of commands */
-    /* The leader's wall clock if that is behind the timestamp (clock_spans.h), or else 0. */
+    /* The leader's wall clock if clock_spans.h asks for a reading, or else 0. */
     uint64_t wall_us;
 };
 

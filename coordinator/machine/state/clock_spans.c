@@ -48,13 +48,15 @@ static void open_span(struct clock_spans *spans, uint64_t from_us, uint64_t firs
 }
 
 /* A clock that never jumped ahead, went back, and now jumps forward again was wrong only in between, as
- * after a boot with a dead battery. The times before the step back are then reliable again. */
+ * after a boot with a dead battery. The times before the step back are then reliable again. A cluster that
+ * was stopped meanwhile cannot tell a jump from the time that has passed, and so keeps the whole span. */
 static void close_span(struct clock_spans *spans, struct clock_entry entry)
 {
     struct clock_span *span = &spans->list[0];
     const uint64_t expected_wall_us = spans->wall_us + entry.elapsed_delta_ms * 1000;
+    const bool was_stopped = entry.wall_us != 0;
     const bool has_jumped_forward =
-        clock_is_behind(expected_wall_us + CLOCK_BEHIND_US_MAX, entry.timestamp_us);
+        !was_stopped && clock_is_behind(expected_wall_us + CLOCK_BEHIND_US_MAX, entry.timestamp_us);
 
     if (span->from_us == 0 && has_jumped_forward)
         span->from_us = span->first_waiting_us + 1;
@@ -65,18 +67,19 @@ void clock_spans_advance(struct clock_spans *spans, const struct log_gaps *gaps,
                          struct clock_entry entry)
 {
     struct clock_span *newest = &spans->list[0];
+    const bool is_behind = entry.wall_us != 0 && clock_is_behind(entry.wall_us, entry.timestamp_us);
 
-    if (entry.wall_us != 0 && !clock_spans_is_open(spans))
+    if (is_behind && !clock_spans_is_open(spans))
         open_span(spans, find_forward_jump(gaps, entry), entry.previous_us);
     if (!clock_spans_is_open(spans))
         return;
-    if (entry.wall_us != 0) {
+    if (is_behind) {
         newest->from_us = MIN(newest->from_us, entry.wall_us);
     } else {
         newest->last_waiting_us = entry.previous_us;
         close_span(spans, entry);
     }
-    spans->wall_us = entry.wall_us;
+    spans->wall_us = is_behind ? entry.wall_us : 0;
 }
 
 const struct clock_span *clock_spans_find(const struct clock_spans *spans, uint64_t first_us,

@@ -8,7 +8,8 @@
  * way, a time in that period selects the wrong version, and still does years later.
  *
  * The leader writes its wall clock into each entry that is too far ahead of it. The first such entry
- * opens a span, and the first entry without a reading closes it. */
+ * opens a span, and the first entry that is not too far ahead closes it. That entry has a reading only
+ * if the cluster was stopped before it. */
 #ifndef TG_COORDINATOR_MACHINE_STATE_CLOCK_SPANS_H
 #define TG_COORDINATOR_MACHINE_STATE_CLOCK_SPANS_H
 
@@ -53,7 +54,7 @@ struct clock_entry {
     uint64_t previous_us; /* the last timestamp before it */
     uint64_t timestamp_us;
     uint64_t elapsed_delta_ms;
-    uint64_t wall_us; /* 0 unless the leader's clock was behind */
+    uint64_t wall_us; /* as in its batch_header */
 };
 
 /* Opens, extends or closes a span for the next log entry. */
