@@ -387,8 +387,11 @@ def test_dropped_tables_reverts_and_replication(cluster):
             assert response["Status"] == "Fail" and "was dropped" in response["Message"]
         for table in "kept", "keys":
             assert c.scan(table, db=db) == [["1", "1"], ["3", "3"], ["4", "4"]]
-            for label in f"{table}-good", f"{table}-bad":
-                assert c.load(table, "", {"label": label}, db)["ExistingJobStatus"] == "FINISHED"
+            good, reverted = (
+                c.load(table, "", {"label": f"{table}-{label}"}, db) for label in ("good", "bad")
+            )
+            assert good["ExistingJobStatus"] == "FINISHED"
+            tide.assert_load_failed(reverted, "whose rows the restored backup lacks")
         for table in "kept", "keys", "grows":
             query = f"SHOW REPLICATION FROM {table}"
             assert c.sql(query, db)["data"][0][:2] == c.sql(query, "d")["data"][0][:2]
