@@ -72,6 +72,7 @@ class Version:
     logged: bool = True  # the log mode returns it as it was loaded
     revives: bool = False  # it brings back a dropped column
     receipts: int = 0  # rows of the table that some transactions also write
+    labels: frozenset = frozenset()  # of the committed loads that no restore has undone
     time_us: int = 0
     token: str = ""
 
@@ -363,7 +364,10 @@ class History(Model):
         self.outcomes[load.label] = self.c.wait_load_state(load.label, "VISIBLE", "ABORTED")
         if self.outcomes[load.label] == "VISIBLE":
             receipts = self.versions[-1].receipts + load.receipts
-            self.publish(load.changes, receipts=receipts, logged="p" in load.changes[0])
+            labels = self.versions[-1].labels | {load.label}
+            self.publish(
+                load.changes, receipts=receipts, labels=labels, logged="p" in load.changes[0]
+            )
 
     def load(self, overwrite=False):
         load, body, headers = self.make_load(overwrite)
@@ -548,7 +552,8 @@ class History(Model):
             load.may_fail = True
         target = self.versions[number]
         revives = not set(target.columns) <= set(self.versions[-1].columns)
-        self.publish(images=target.images, columns=target.columns, logged=False, revives=revives)
+        restored = {"images": target.images, "columns": target.columns, "labels": target.labels}
+        self.publish(**restored, logged=False, revives=revives)
 
     def restore_and_undo(self):
         def recycled():
@@ -664,8 +669,13 @@ class History(Model):
         tide.wait_until("every action has completed", lambda: actions_after_load() == expected)
         for label, outcome in self.outcomes.items():
             assert self.c.load_state(label) == outcome
-            if outcome == "VISIBLE":
-                assert self.c.load("t", "", {"label": label})["Status"] == "Label Already Exists"
+            if outcome != "VISIBLE":
+                continue
+            retry = self.c.load("t", "", {"label": label})
+            if label in self.versions[-1].labels:
+                assert retry.get("ExistingJobStatus") == "FINISHED", retry
+            else:
+                tide.assert_load_failed(retry, "a restore of an earlier version has undone")
         for number in range(self.latest + 1):
             self.check_version(number)
         self.check_feeds()
