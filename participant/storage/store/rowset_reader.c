@@ -13,6 +13,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/memory_account.h"
 #include "common/codec/record.h"
 #include "participant/storage/block/rowset_block.h"
 #include "participant/storage/store/index_sample.h"
@@ -43,7 +44,10 @@ static int fill_cached(struct rowset_value value, tablet_id tablet, rowset_id ro
     if (cached->meta.tablet != tablet || cached->meta.rowset != rowset ||
         (value.is_inline && value.content.len != cached->meta.bytes))
         return TG_CORRUPT;
+    /* The cache counts the content, which outlives the request that reads it first. */
+    struct memory_account *account = memory_account_enter(NULL);
     buf_append(&cached->content, value.content.data, value.content.len);
+    memory_account_enter(account);
     return cached->content.err;
 }
 
