@@ -76,7 +76,7 @@ RECORD_DECLARE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
     F(UINT(uint64_t), bytes) /* received */
 RECORD_DECLARE(stored_load, STORED_LOAD_FIELDS);
 
-/* Appends a sentence about `stored` to the message, unless nothing is known. */
+/* Appends what the earlier load stored to the error message. Does nothing if that is unknown. */
 void stored_load_describe(const struct stored_load *stored, struct tg_errmsg *msg);
 
 /* The load plan. Errors: TG_LABEL_EXISTS (txn and state identify the label's owner), TG_EXISTS (the
@@ -239,7 +239,7 @@ MESSAGE_DECLARE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
     F(ADDED(UINT(uint64_t)), epoch)                                                   \
     F(ADDED(RECORD(read_set)), reads)  /* for commit */                               \
     F(ADDED(CHARS(NAME_BYTES)), table) /* for begin: one that it will write, or "" */ \
-    F(ADDED(BOOL), wants_tables)       /* in the reply, which must then be closed */
+    F(ADDED(BOOL), wants_tables)       /* fill in reply.tables; the caller frees */
 MESSAGE_DECLARE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
 
 #define COMMITTED_TABLE_FIELDS(F) \

@@ -10,7 +10,7 @@
  *
  * HOLDING keeps new loads back, so that the open writers can end. That is useless while a two-phase
  * load waits for its client's next checkpoint, or for a commit that may never come. The copy is then
- * WAITING, which holds nothing. A precommit shows that a checkpoint is under way, and starts HOLDING.
+ * WAITING, which holds nothing. A precommit shows that a checkpoint has begun, and starts HOLDING.
  * If the awaited transactions end without one, the copy returns to RUNNING.
  *
  * A copy keeps its table's versions from expiring. One that has long waited for a precommit is
