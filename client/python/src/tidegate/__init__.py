@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The client of Tidegate, a transactional landing store.
+
+Loads take pandas, Polars, DuckDB and Arrow data, and reads return Arrow:
+
+    with tidegate.connect("c1:8030,c2:8030") as tide:
+        tide.load("shop.orders", frame, create=True, key="id", label="monday")
+        table = tide.read("shop.orders", version=1)
+"""
+
+from ._load import LoadResult
+from ._read import Changes
+from .client import Client, connect
+from .errors import (
+    AlreadyCommittedError,
+    ConflictError,
+    Error,
+    FencedError,
+    InputConsumedError,
+    OutcomeUnknownError,
+    RequestError,
+    StalePositionError,
+    UnavailableError,
+)
+from .producer import Producer
+from .transaction import Transaction
+
+__all__ = [
+    "AlreadyCommittedError",
+    "Changes",
+    "Client",
+    "ConflictError",
+    "Error",
+    "FencedError",
+    "InputConsumedError",
+    "LoadResult",
+    "OutcomeUnknownError",
+    "Producer",
+    "RequestError",
+    "StalePositionError",
+    "Transaction",
+    "UnavailableError",
+    "connect",
+]

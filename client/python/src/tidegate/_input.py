@@ -1,0 +1,234 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Turns the user's data into the body of a load, once for each attempt.
+
+The danger is a stream that a failed attempt has read in part: its remainder is a valid body too,
+and would commit as if it were everything. So a body always starts at the first row, or is refused.
+"""
+
+import contextlib
+import io
+import itertools
+import sys
+import weakref
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Protocol, TypeAlias
+
+import pyarrow as pa
+
+from .errors import InputConsumedError
+
+CHUNK_BYTES = 1 << 20
+KEPT_BYTES_MAX = 64 << 20  # of the copy from which a stream or a transaction is repeated
+
+
+class ArrowStream(Protocol):
+    def __arrow_c_stream__(self, requested_schema: Any = None) -> Any: ...
+
+
+Frame: TypeAlias = ArrowStream | Mapping[str, Any]
+Data: TypeAlias = Frame | Iterable[Frame] | Callable[[], Frame | Iterable[Frame]]
+
+# The iterators that a load has read, by id. They are known for as long as the user keeps them.
+_started: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
+
+
+class InputFailure(Exception):
+    """Carries an exception of the user's data through urllib3, which would take an OSError for
+    a failure of the network."""
+
+    def __init__(self, original: Exception) -> None:
+        self.original = original
+
+
+class Input:
+    """The data of one load.
+
+    A frame is encoded again for each attempt, and a function is called again. Of any other input,
+    the encoded chunks are kept as long as they fit into `keep_bytes`.
+    """
+
+    def __init__(self, data: Data, *, keep_bytes: int | None = None) -> None:
+        if isinstance(data, Mapping) or _is_frame(data):
+            data = _as_table(data)
+        is_repeatable = callable(data) or _is_in_memory(data)
+        self._source: Data | None = data if is_repeatable else None
+        if keep_bytes is None:
+            keep_bytes = 0 if is_repeatable else KEPT_BYTES_MAX
+        self._keep_bytes = keep_bytes
+        self.total_rows: int | None = len(data) if isinstance(data, pa.Table) else None
+        self._open(data)
+
+    def _open(self, data: Data) -> None:
+        batches = _batches(data() if callable(data) else data)
+        first = next(batches, None)
+        if first is None:
+            raise InputConsumedError(
+                "the input has no frame and thus no schema, as if it had been read before; "
+                "to load no rows, pass an empty frame"
+            )
+        self.schema: pa.Schema = first.schema
+        self.rows = self.size = 0  # encoded so far; the size is in bytes
+        self.is_exhausted = False
+        self._kept: list[bytes] | None = []
+        self._unread = self._encode(itertools.chain([first], batches))
+
+    @property
+    def can_repeat(self) -> bool:
+        return self._kept is not None or self._source is not None
+
+    @property
+    def kept_bytes(self) -> int:
+        return 0 if self._kept is None else self.size
+
+    def detach(self) -> None:
+        """Releases the user's object, which may change once the load has returned."""
+        self._source = None
+
+    def body(self, on_chunk: Callable[[], None]) -> bytes | Iterator[bytes]:
+        """Returns all of the input: as bytes if it is small, which the server loads faster."""
+        if self._kept is None:
+            assert self._source is not None
+            self._open(self._source)
+        chunks = self._chunks(on_chunk)
+        first = next(chunks)
+        if self.is_exhausted and len(first) == self.size:
+            return first
+        return itertools.chain([first], chunks)
+
+    def count_rows(self) -> int:
+        """Returns the number of rows, for which it may have to read the rest of the input."""
+        if self.total_rows is not None:
+            return self.total_rows
+        self._kept = None
+        for _ in self._unread:
+            pass
+        return self.rows
+
+    def _chunks(self, on_chunk: Callable[[], None]) -> Iterator[bytes]:
+        yield from tuple(self._kept or ())
+        while True:
+            try:
+                chunk = next(self._unread, None)
+            except Exception as error:
+                raise InputFailure(error) from None
+            if chunk is None:
+                return
+            self.size += len(chunk)
+            if self.size > self._keep_bytes:
+                self._kept = None
+            if self._kept is not None:
+                self._kept.append(chunk)
+            on_chunk()
+            yield chunk
+
+    def _encode(self, batches: Iterator[pa.RecordBatch]) -> Iterator[bytes]:
+        """Yields an IPC stream for each run of batches with one schema. After an exception, the
+        end marker is never sent, so the server cannot take the rows so far for the whole load."""
+        sink = io.BytesIO()
+        pieces = itertools.chain.from_iterable(map(_slices, batches))
+        for schema, run in itertools.groupby(pieces, lambda batch: batch.schema):
+            writer = pa.ipc.new_stream(sink, schema)
+            for batch in run:
+                writer.write_batch(batch)
+                self.rows += len(batch)
+                if sink.tell() >= CHUNK_BYTES:
+                    yield sink.getvalue()
+                    sink.seek(0)
+                    sink.truncate()
+            writer.close()
+        self.is_exhausted = True
+        yield sink.getvalue()
+
+
+def _is_dataframe(data: object, library: str) -> bool:
+    module = sys.modules.get(library)  # if the user has not imported it, it made no frame
+    return module is not None and isinstance(data, module.DataFrame)
+
+
+def _is_frame(data: object) -> bool:
+    return (
+        isinstance(data, pa.Table | pa.RecordBatch)
+        or _is_dataframe(data, "pandas")
+        or _is_dataframe(data, "polars")
+    )
+
+
+def _is_in_memory(data: object) -> bool:
+    """Other objects may look the same when they are read again, and yet be empty: a DuckDB
+    relation over a stream is one."""
+    return _is_frame(data) or (isinstance(data, Sequence) and all(map(_is_frame, data)))
+
+
+def _as_table(frame: Any) -> pa.Table:
+    if _is_dataframe(frame, "pandas"):
+        # An index with a name is data, and one without only numbers the rows.
+        levels = [name for name in frame.index.names if name is not None and name not in frame]
+        flat = frame.reset_index(level=levels) if levels else frame
+        return pa.Table.from_pandas(flat, preserve_index=False)
+    return frame if isinstance(frame, pa.Table) else pa.table(frame)
+
+
+def _batches(data: Any) -> Iterator[pa.RecordBatch]:
+    """Yields the record batches of the data. An empty one carries the schema of a frame or stream."""
+    if isinstance(data, Iterator | pa.RecordBatchReader):
+        _mark_started(data)
+    if isinstance(data, pa.RecordBatch):
+        yield data
+    elif _is_frame(data) or isinstance(data, Mapping):
+        table = _as_table(data)
+        yield from table.to_batches() or [pa.RecordBatch.from_pylist([], table.schema)]
+    elif hasattr(data, "__arrow_c_stream__"):
+        is_reader = isinstance(data, pa.RecordBatchReader)  # it keeps the types of exceptions
+        reader = data if is_reader else pa.RecordBatchReader.from_stream(data)
+        yield pa.RecordBatch.from_pylist([], reader.schema)
+        yield from reader
+    elif isinstance(data, Iterable) and not isinstance(data, str | bytes):
+        for item in data:
+            if isinstance(item, Mapping):
+                raise TypeError("could not load dicts one by one; use pyarrow.Table.from_pylist")
+            yield from _batches(item)
+    else:
+        raise TypeError(
+            f"could not load a {type(data).__name__}; pass a frame, an Arrow stream, an iterable "
+            "of those, or a function that returns one"
+        )
+
+
+def _mark_started(iterator: object) -> None:
+    if id(iterator) in _started:
+        raise InputConsumedError(
+            "an earlier load has read this stream, so rows may be missing from it; build it again, "
+            "or pass a function that builds it"
+        )
+    with contextlib.suppress(TypeError):  # some iterators allow no weak reference
+        _started[id(iterator)] = iterator
+
+
+def _slices(batch: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
+    """Splits a batch into pieces of about CHUNK_BYTES. The server holds one at a time."""
+    if len(batch) == 0 or batch.get_total_buffer_size() <= CHUNK_BYTES:
+        yield batch
+        return
+    plain = pa.schema(map(_without_views, batch.schema), batch.schema.metadata)
+    rows = max(1, len(batch) * CHUNK_BYTES // max(1, batch.nbytes))
+    for start in range(0, len(batch), rows):
+        piece = batch.slice(start, rows)
+        yield piece if plain == batch.schema else piece.cast(plain)
+
+
+def _without_views(field: pa.Field) -> pa.Field:
+    """Replaces views, because each slice of one would be sent with the bytes of all its rows."""
+    kind = field.type
+    if pa.types.is_string_view(kind):
+        kind = pa.large_string()
+    elif pa.types.is_binary_view(kind):
+        kind = pa.large_binary()
+    elif pa.types.is_list(kind):
+        kind = pa.list_(_without_views(kind.value_field))
+    elif pa.types.is_large_list(kind):
+        kind = pa.large_list(_without_views(kind.value_field))
+    elif pa.types.is_fixed_size_list(kind):
+        kind = pa.list_(_without_views(kind.value_field), kind.list_size)
+    elif pa.types.is_struct(kind):
+        kind = pa.struct(map(_without_views, kind))
+    return field.with_type(kind)

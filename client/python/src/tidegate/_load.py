@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Loads. Every attempt has the same label, so the server stores at most one of them."""
+
+import contextlib
+import uuid
+from dataclasses import dataclass
+from typing import Any, Literal, TypeAlias
+
+from ._http import Transient, Transport, expect, route
+from ._input import Input, InputFailure
+from ._progress import Progress
+from ._schema import TableName
+from .errors import Error, InputConsumedError, RequestError
+
+Exact: TypeAlias = bool | Literal["allow_rounding"]
+
+RESERVED_OPTIONS = {"format", "group_commit", "label", "two_phase_commit", "txn_id"}
+FILTERING_OPTIONS = {"max_filter_ratio", "partitions", "where"}
+
+
+@dataclass(frozen=True)
+class LoadResult:
+    """What a load has stored."""
+
+    label: str
+    rows: int | None
+    """None only for an earlier load whose label was restored from a backup."""
+    version: int | None
+    """The table's version that the load made. None within a transaction."""
+    repeated: bool
+    """Whether an earlier call or attempt with this label had already stored the rows."""
+    response: dict[str, Any]
+    """The server's response, with the fields of a Stream Load."""
+
+
+def new_label() -> str:
+    return f"python-{uuid.uuid4()}"
+
+
+class Load:
+    """The rows for one table, and the options with which each attempt sends them."""
+
+    def __init__(
+        self,
+        http: Transport,
+        name: TableName,
+        source: Input,
+        exact: Exact,
+        progress: bool | None,
+        options: dict[str, Any],
+    ) -> None:
+        if reserved := RESERVED_OPTIONS & options.keys():
+            raise TypeError(f"{reserved.pop()} is not an option of this load")
+        self.name = name
+        self.source = source
+        self._http = http
+        self._progress = progress
+        # They go into the URL, where a misspelled or unsupported one is refused, not ignored.
+        self._options = {**options, "format": "arrow", "exact": None if exact is False else exact}
+
+    def send(self, **transaction: object) -> dict[str, Any]:
+        """Makes one attempt, and returns the response if it was a success."""
+        target = route(*self.name, "_load", **self._options, **transaction)
+        with contextlib.closing(Progress(str(self.name), self.source, self._progress)) as progress:
+            try:
+                body = self.source.body(progress.update)
+                return expect(self._http.send("POST", target, body=body), "Status")
+            except Transient as failure:
+                failure.may_have_applied &= self.source.is_exhausted
+                raise
+            except InputFailure as failure:
+                original = failure.original
+        raise original  # outside the handler, so that it keeps its own context
+
+    def commit(self, label: str | None) -> LoadResult:
+        """Stores the rows as a transaction of their own."""
+        is_reusable = label is not None
+        label = new_label() if label is None else label
+        retry = self._http.retry(f"load {self.name}")
+
+        def attempt() -> dict[str, Any] | None:
+            if self.source.can_repeat:
+                return self.send(label=label)
+            return self._recover(label) if retry.in_doubt else None
+
+        try:
+            response = retry.run(attempt)
+        except Error as error:
+            if retry.in_doubt and not _rules_out_a_commit(error):
+                raise retry.unknown_outcome(label, error) from error
+            raise
+        if response is None:
+            raise InputConsumedError(
+                f"the load into {self.name} was interrupted and stored nothing, and its stream "
+                "cannot be read again; repeat the load, or pass a function that builds the stream"
+            )
+        result = load_result(label, response)
+        if result.repeated and is_reusable:
+            self._check_same_size(result)
+        return result
+
+    def _recover(self, label: str) -> dict[str, Any] | None:
+        """Waits for the outcome of an attempt that cannot be repeated. None means aborted."""
+        state = self._http.call("GET", route(self.name.db, "get_load_state", label=label))
+        if state == "ABORTED":
+            return None
+        if state not in ("COMMITTED", "VISIBLE"):
+            raise Transient(f"the state of the load is {state}", may_have_applied=True)
+        # The server judges and describes the label's load. An empty body could store nothing.
+        target = route(*self.name, "_load", label=label, format="arrow")
+        return expect(self._http.send("POST", target, body=b""), "Status")
+
+    def _check_same_size(self, earlier: LoadResult) -> None:
+        """Notices a batch that has grown under its label. The server does not compare the rows."""
+        is_filtered = any(self._options.get(name) is not None for name in FILTERING_OPTIONS)
+        if earlier.rows is None or is_filtered:
+            return
+        if (rows := self.source.count_rows()) != earlier.rows:
+            raise RequestError(
+                f"nothing was loaded: label {earlier.label!r} has stored {earlier.rows} rows as "
+                f"version {earlier.version} of {self.name}, but this input has {rows}; load the "
+                "rows that the table lacks with another label"
+            )
+
+
+def _rules_out_a_commit(error: Error) -> bool:
+    """Whether the server has judged the label or the rows. Other refusals, as of a password that
+    was changed meanwhile, say nothing about an earlier attempt."""
+    return isinstance(error, RequestError) and error.status in (409, 422)
+
+
+def load_result(label: str, response: dict[str, Any]) -> LoadResult:
+    repeated = response["Status"] == "Label Already Exists"
+    rows = response.get("ExistingRows" if repeated else "NumberLoadedRows")
+    version = response.get("ExistingVersion" if repeated else "Version")
+    return LoadResult(label, rows, version, repeated, response)

@@ -1,0 +1,119 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reads of tables and of the change feed."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import pyarrow as pa
+from urllib3 import BaseHTTPResponse
+
+from ._http import Transient, Transport, network_errors, route
+from ._schema import TableName
+from .errors import UnavailableError
+
+PAGE_ROWS = 100_000
+WAIT_S_MAX = 30
+# Keys of a result's schema metadata -> headers of the response
+METADATA = {
+    "tidegate.version": "X-Tidegate-Version",
+    "tidegate.as_of": "X-Tidegate-As-Of",
+    "tidegate.base_version": "X-Tidegate-Base-Version",
+}
+
+
+@dataclass(frozen=True)
+class Changes:
+    """A page of the change feed."""
+
+    rows: pa.Table
+    """The table's columns, after those that describe the change, such as _version and _op."""
+    token: str
+    """Save it once the rows are processed, and pass it to `changes` to continue after them."""
+
+
+class _Body:
+    """The file from which pyarrow reads a response.
+
+    pyarrow takes the end of a file for the end of the stream. A complete stream has an end marker,
+    after which nothing is read, so any short read is an error here.
+    """
+
+    closed = False
+
+    def __init__(self, response: BaseHTTPResponse) -> None:
+        self._response = response
+
+    def read(self, size: int) -> bytes:
+        with network_errors("the response broke off"):
+            data = self._response.read(size)
+        if len(data) < size:
+            raise Transient("the response is truncated", may_have_applied=False)
+        return data
+
+    def finish(self) -> None:
+        """Reads the end of the HTTP body, after which the connection can be used again."""
+        with network_errors("the response broke off"):
+            self._response.read()
+
+
+def _open(
+    http: Transport, target: str
+) -> tuple[pa.Schema, Iterator[pa.RecordBatch], Mapping[str, str]]:
+    """Makes one attempt. Returns the schema, the batches and the headers."""
+    response = http.send("GET", target, stream=True)
+    body = _Body(response)
+    reader = pa.ipc.open_stream(pa.PythonFile(body, mode="r"))
+    headers = response.headers
+    metadata = {key: headers[name] for key, name in METADATA.items() if name in headers}
+
+    def batches() -> Iterator[pa.RecordBatch]:
+        with response:
+            yield from reader
+            body.finish()
+
+    return reader.schema.with_metadata(metadata), batches(), headers
+
+
+def fetch(
+    http: Transport, name: TableName, kind: str, parameters: dict[str, Any]
+) -> tuple[pa.Table, Mapping[str, str]]:
+    """Returns a whole result and its headers. A read that breaks off starts again."""
+    target = route(*name, kind, format="arrow", **parameters)
+
+    def attempt() -> tuple[pa.Table, Mapping[str, str]]:
+        schema, batches, headers = _open(http, target)
+        return pa.Table.from_batches(list(batches), schema), headers
+
+    return http.retry(f"read {name}").run(attempt)
+
+
+def stream(http: Transport, name: TableName, parameters: dict[str, Any]) -> pa.RecordBatchReader:
+    """Returns a scan as it arrives. It cannot start again, because the order of rows may differ."""
+    target = route(*name, "_scan", format="arrow", **parameters)
+    schema, batches, _ = http.retry(f"read {name}").run(lambda: _open(http, target))
+
+    def checked() -> Iterator[pa.RecordBatch]:
+        try:
+            yield from batches
+        except Transient as failure:
+            raise UnavailableError(
+                f"could not read all of {name}, so discard the rows so far: {failure}"
+            ) from failure.__cause__
+
+    return pa.RecordBatchReader.from_batches(schema, checked())
+
+
+def pages(
+    http: Transport, name: TableName, follow: bool, parameters: dict[str, Any]
+) -> Iterator[Changes]:
+    wait_ms = int(1000 * min(WAIT_S_MAX, http.timeout / 2)) if follow else None
+    parameters = {"limit": PAGE_ROWS, "wait_ms": wait_ms, **parameters}
+    while True:
+        rows, headers = fetch(http, name, "_changes", parameters)
+        token = headers["X-Tidegate-Token"]
+        if len(rows) > 0 or token != parameters["token"]:
+            yield Changes(rows, token)
+        if not follow and "X-Tidegate-More" not in headers:
+            return
+        parameters |= {"after": None, "token": token}

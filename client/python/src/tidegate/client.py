@@ -1,0 +1,216 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The entry point: `connect`, and the client that it returns."""
+
+import os
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import Any, Literal, Self
+
+import pyarrow as pa
+
+from . import _read, _sql
+from ._http import Transport
+from ._input import Data, Input
+from ._load import Exact, Load, LoadResult
+from ._read import Changes
+from ._schema import TableName
+from .producer import Producer
+from .transaction import Transaction
+
+
+def connect(
+    addresses: str | Sequence[str] | None = None,
+    *,
+    user: str | None = None,
+    password: str | None = None,
+    ca_file: str | os.PathLike[str] | None = None,
+    timeout: float = 60,
+    retry_for: float = 120,
+) -> "Client":
+    """Returns a client of a cluster. It opens connections when it needs them.
+
+    Args:
+        addresses: The coordinators, as in "c1:8030,c2:8030" or ["https://gateway"]. Only if it is
+            omitted are TIDEGATE_URL, TIDEGATE_USER, TIDEGATE_PASSWORD and TIDEGATE_CA_FILE read,
+            so that one cluster's password is not sent to another.
+        user: By default root.
+        password: By default empty.
+        ca_file: Uses TLS, and trusts this CA instead of the system's.
+        timeout: Seconds for which a node may be silent before the attempt counts as failed.
+        retry_for: Seconds after a request's first failure during which it is repeated.
+    """
+    if addresses is None:
+        addresses = os.environ.get("TIDEGATE_URL") or "127.0.0.1:8030"
+        user = user or os.environ.get("TIDEGATE_USER")
+        password = os.environ.get("TIDEGATE_PASSWORD") if password is None else password
+        ca_file = ca_file or os.environ.get("TIDEGATE_CA_FILE") or None
+    if isinstance(addresses, str):
+        addresses = addresses.split(",")
+    return Client(Transport(addresses, user or "root", password or "", ca_file, timeout, retry_for))
+
+
+class Client:
+    """A client of one cluster, from `connect`. Threads may share it.
+
+    Tables are named "DATABASE.TABLE". A request that fails because of a node or the network is
+    repeated at the next coordinator, and raises UnavailableError once `retry_for` has passed.
+    """
+
+    def __init__(self, http: Transport) -> None:
+        self._http = http
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"<tidegate.Client of {', '.join(self.addresses)}>"
+
+    @property
+    def addresses(self) -> list[str]:
+        """The URLs of the coordinators."""
+        return list(self._http.urls)
+
+    def close(self) -> None:
+        """Closes the idle connections."""
+        self._http.close()
+
+    def load(
+        self,
+        table: str,
+        data: Data,
+        *,
+        label: str | None = None,
+        create: bool = False,
+        key: str | Sequence[str] | None = None,
+        exact: Exact = True,
+        progress: bool | None = None,
+        **options: Any,
+    ) -> LoadResult:
+        """Stores all rows of `data` in one commit, exactly once.
+
+        Args:
+            table: The table, whose columns are matched by name.
+            data: A frame of pandas, Polars or pyarrow, a dict of columns, an Arrow stream such as
+                a DuckDB relation, or an iterable of frames. A stream need not fit into memory,
+                but can be retried only within its first 64 MiB. To retry a larger one, pass a
+                function that builds it anew at each call.
+            label: Names the batch, so that a later call with the same label stores nothing.
+            create: Creates the table and its database if they are missing.
+            key: The columns of the table's unique key. A new table without one keeps every row.
+            exact: With True, the load fails unless each value and column is stored as given.
+                "allow_rounding" lets digits of fractions be rounded. False converts as Doris does.
+            progress: Whether to show a progress bar; by default, if standard error is a terminal.
+            **options: Options of a Stream Load, such as overwrite=True or if_version=7.
+
+        Raises:
+            RequestError: The server refused the rows, the label or the request.
+            InputConsumedError: The load stored nothing, and `data` cannot be read again.
+            OutcomeUnknownError: The load may have committed. Repeat it with the error's label.
+
+        If `data` itself raises an exception, the load stores nothing and passes it on.
+        """
+        load = Load(self._http, TableName.parse(table), Input(data), exact, progress, options)
+        _sql.ensure_table(self._http, load.name, load.source.schema, create, key)
+        return load.commit(label)
+
+    def transaction(
+        self, db: str, *, label: str | None = None, timeout: int = 3600, if_unchanged: bool = False
+    ) -> Transaction:
+        """Begins a transaction, whose loads into the tables of `db` commit together.
+
+        Args:
+            db: The database.
+            label: Names the transaction. If one with this label has committed, the call raises
+                AlreadyCommittedError.
+            timeout: Seconds until the server aborts the transaction, unless it has precommitted.
+            if_unchanged: The commit raises ConflictError if a table that the transaction loads has
+                changed since the precommit. What was read in between is then what is committed.
+        """
+        return Transaction(self._http, db, label, timeout, if_unchanged)
+
+    def producer(self, table: str, name: str, *, timeout: int = 600) -> Producer:
+        """Starts a producer, which commits its position with its rows, and fences its earlier copies.
+
+        Args:
+            table: The table that it loads.
+            name: Identifies the producer in the database. Its position is kept in the table
+                _producer_NAME, which is created if it is missing.
+            timeout: Seconds that one load may take.
+        """
+        return Producer(self._http, TableName.parse(table), name, timeout)
+
+    def read(
+        self,
+        table: str,
+        *,
+        version: int | None = None,
+        as_of: datetime | str | int | None = None,
+        label: str | None = None,
+        columns: Sequence[str] | None = None,
+        where: str | None = None,
+        **options: Any,
+    ) -> pa.Table:
+        """Returns the rows of a table, by default those of its latest version.
+
+        The metadata of the result's schema has the keys tidegate.version and tidegate.as_of.
+
+        Args:
+            table: The table.
+            version: Reads this version.
+            as_of: Reads the table at this time: with a zone, or in microseconds since 1970.
+            label: Reads the table as it would be if this precommitted transaction committed now.
+            columns: Reads only these columns.
+            where: Reads only the rows that match this SQL expression.
+            **options: Other parameters of a scan, such as order="key", limit=10 or savepoint.
+        """
+        options.update(version=version, as_of=as_of, label=label, columns=columns, where=where)
+        return _read.fetch(self._http, TableName.parse(table), "_scan", options)[0]
+
+    def scan(self, table: str, **options: Any) -> pa.RecordBatchReader:
+        """Like `read`, but returns the rows as they arrive, so that they need not fit into memory.
+
+        If the read breaks off, the reader raises UnavailableError. It never ends early.
+        """
+        return _read.stream(self._http, TableName.parse(table), options)
+
+    def changes(
+        self,
+        table: str,
+        *,
+        after: int | datetime | str | None = None,
+        token: str | None = None,
+        mode: Literal["log", "cdc", "net", "keys"] = "log",
+        follow: bool = False,
+        **options: Any,
+    ) -> Iterator[Changes]:
+        """Yields the changes of a table in pages, of which some may have no rows.
+
+        Args:
+            table: The table.
+            after: Starts after this version or time; by default with the earliest retained change.
+            token: Continues after the page that had this token.
+            mode: "log" returns the rows as they were loaded, and "cdc" what each version changed.
+            follow: Waits for further changes instead of ending at the latest version.
+            **options: Other parameters of the feed, such as columns, where, until or limit.
+        """
+        if after is None and token is None:
+            after = "earliest"
+        options.update(after=after, token=token, mode=mode)
+        return _read.pages(self._http, TableName.parse(table), follow, options)
+
+    def sql(self, statement: str, *, db: str | None = None, **options: Any) -> pa.Table:
+        """Runs one statement, which commits by itself, and returns its rows.
+
+        Nested values are returned as JSON text. A statement without rows returns one row with
+        affected_rows, changed_values and version. If the response to a statement that writes is
+        lost, the call raises OutcomeUnknownError instead of repeating the statement.
+
+        Args:
+            statement: The SQL text.
+            db: The database of the tables that the statement names without one.
+            **options: Parameters of the request, such as timezone.
+        """
+        return _sql.execute(self._http, statement, db, **options)

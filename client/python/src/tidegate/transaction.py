@@ -1,0 +1,272 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Transactions of several loads, which can be read before they commit.
+
+The server cannot repeat one load of a transaction: if a load gets no response, its rows may be in
+the transaction or not. The client therefore aborts that transaction, begins another with the same
+label, and sends all loads again. Only the last one is ever asked to commit.
+"""
+
+import contextlib
+import re
+from collections.abc import Iterator, Sequence
+from types import TracebackType
+from typing import Any, Literal, Self
+
+import pyarrow as pa
+
+from . import _read, _sql
+from ._http import Retry, Transient, Transport, error_message, expect, log, refusal, route
+from ._input import KEPT_BYTES_MAX, Data, Input
+from ._load import Exact, Load, LoadResult, load_result, new_label
+from ._schema import TableName
+from .errors import AlreadyCommittedError, Error, InputConsumedError, RequestError
+
+State = Literal["open", "precommitted", "committed", "aborted", "unknown"]
+
+CLEANUP_S = 5  # for the abort after an error, which should not delay the exception for long
+# Doris's protocol reports these only in its messages.
+ALREADY = re.compile(r"transaction \[\d+\] is already (\w+)")
+TOO_FEW_REPLICAS = "Failed to commit txn"
+
+
+class Transaction:
+    """Loads into tables of one database that commit together. See `Client.transaction`.
+
+    A `with` block commits at its end, and aborts on an exception. Any failed load aborts the
+    transaction too. Use a transaction from one thread at a time.
+    """
+
+    db: str
+    label: str
+    id: int
+    """The server's id, which changes if the transaction has to start again."""
+    state: State
+    versions: dict[str, int]
+    """After the commit, the new version of each table."""
+
+    def __init__(
+        self, http: Transport, db: str, label: str | None, timeout: int, if_unchanged: bool
+    ) -> None:
+        self.db = db
+        self.label = new_label() if label is None else label
+        self.state = "open"
+        self.versions = {}
+        self._http = http
+        self._owns_label = label is None
+        self._timeout = timeout
+        self._condition = {"if_version": "precommit"} if if_unchanged else {}
+        self._loads: list[Load] = []
+        self._sent = 0  # how many of the loads the server's transaction has
+        self._must_restart = False
+        self._may_have_begun = False
+        self._has_failed = False
+        http.retry(f"begin transaction {self.label!r}").run(self._begin)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None
+    ) -> None:
+        if error is not None:
+            self._abandon()
+        elif self.state in ("open", "precommitted", "unknown") or self._has_failed:
+            self.commit()
+
+    def load(
+        self,
+        table: str,
+        data: Data,
+        *,
+        create: bool = False,
+        key: str | Sequence[str] | None = None,
+        exact: Exact = True,
+        progress: bool | None = None,
+        **options: Any,
+    ) -> LoadResult:
+        """Adds rows for a table of the transaction's database. The arguments are those of
+        `Client.load`. A table that `create` has made stays if the transaction aborts."""
+        self._require("load", "open")
+        with self._abandoning():
+            name = self._name(table)
+            kept = sum(load.source.kept_bytes for load in self._loads)
+            source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept)
+            load = Load(self._http, name, source, exact, progress, options)
+            _sql.ensure_table(self._http, name, source.schema, create, key)
+            self._loads.append(load)
+            response = self._http.retry(f"load {name}").run(self._send_loads)
+            source.detach()
+        return load_result(self.label, response)
+
+    def precommit(self) -> None:
+        """Ends the loads. Their rows are then durable, and only this transaction's reads see them."""
+        self._require("precommit", "open", "precommitted")
+        with self._abandoning():
+            self._http.retry(f"precommit {self.label!r}").run(lambda: self._advance("precommit"))
+        self.state = "precommitted"
+
+    def read(self, table: str, **options: Any) -> pa.Table:
+        """Returns a table as it would be if the precommitted transaction committed now."""
+        return _read.fetch(self._http, self._name(table), "_scan", self._own_rows(options))[0]
+
+    def scan(self, table: str, **options: Any) -> pa.RecordBatchReader:
+        """Like `read`, but returns the rows as they arrive."""
+        return _read.stream(self._http, self._name(table), self._own_rows(options))
+
+    def diff(self, table: str, **options: Any) -> pa.Table:
+        """Returns the rows that the precommitted transaction would insert, update or delete."""
+        parameters = self._own_rows({"mode": "net", **options})
+        return _read.fetch(self._http, self._name(table), "_changes", parameters)[0]
+
+    def sql(self, query: str, **options: Any) -> pa.Table:
+        """Runs a SELECT on the tables as they would be if the precommitted transaction committed now."""
+        return _sql.execute(
+            self._http, query, self.db, is_idempotent=True, **self._own_rows(options)
+        )
+
+    def commit(self) -> None:
+        """Commits. After OutcomeUnknownError, it can be called again to learn the outcome."""
+        self._require("commit", "open", "precommitted", "unknown")
+        if self._condition and self.state == "open":
+            self.precommit()
+        retry = self._http.retry(f"commit {self.label!r}")
+        retry.in_doubt = self.state == "unknown"
+        try:
+            response = retry.run(lambda: self._advance("commit", **self._condition))
+        except Error as error:
+            # An abort that succeeds also settles any attempt whose response was lost.
+            if self._abandon() or not retry.in_doubt:
+                raise
+            self.state, self._has_failed = "unknown", False
+            raise retry.unknown_outcome(self.label, error) from error
+        except BaseException:  # such as KeyboardInterrupt
+            self.state = "unknown"
+            raise
+        self.state = "committed"
+        for table in {load.name.table for load in self._loads}:
+            if version := response.get(f"version.{table}", response.get("version")):
+                self.versions[table] = int(version)
+        self._loads.clear()
+
+    def abort(self) -> None:
+        """Discards the rows. The end of the `with` block then does nothing."""
+        self._require("abort", "open", "precommitted", "unknown", "aborted")
+        self._http.retry(f"abort {self.label!r}").run(self._abort)
+        self.state = "aborted"
+        self._has_failed = False
+
+    def _name(self, table: str) -> TableName:
+        return TableName(self.db, table.removeprefix(f"{self.db}."))
+
+    def _require(self, action: str, *states: State) -> None:
+        if self.state not in states:
+            hint = "; call precommit() first" if self.state == "open" else ""
+            reason = " after an error" if self._has_failed else ""
+            raise Error(
+                f"could not {action}: transaction {self.label!r} is {self.state}{reason}{hint}"
+            )
+
+    def _own_rows(self, options: dict[str, Any]) -> dict[str, Any]:
+        self._require("read", "precommitted")
+        return {**options, "txn_id": self.id}
+
+    # Each of the following four makes one attempt, and raises Transient if it should be repeated.
+
+    def _begin(self) -> None:
+        try:
+            response, error = self._request("begin", label=self.label, timeout=str(self._timeout))
+        except Transient as failure:
+            self._may_have_begun |= failure.may_have_applied
+            raise
+        existing = response.get("ExistingJobStatus")
+        if error is None or (existing == "RUNNING" and self._owns_label):
+            self.id = int(response["txn_id"])
+            self._may_have_begun = False
+            return
+        if existing == "FINISHED":
+            raise AlreadyCommittedError(f"transaction {self.label!r} has already committed")
+        if existing is None:
+            raise error
+        # Whether our lost request began it or another client did, it is unsafe to join.
+        if existing == "RUNNING" and self._may_have_begun:
+            with contextlib.suppress(RequestError):  # it has ended meanwhile
+                self._http.call("POST", route(self.db, "_cancel", label=self.label))
+        raise Transient(
+            f"transaction {response['txn_id']} has the label, and is {existing}; if its client has "
+            f"stopped, run: tidegate txn abort --db {self.db} --txn {response['txn_id']}",
+            may_have_applied=False,
+        )
+
+    def _send_loads(self) -> dict[str, Any]:
+        """Sends the loads that the server's transaction lacks, and returns the last response."""
+        if self._must_restart:
+            if not all(load.source.can_repeat for load in self._loads):
+                raise InputConsumedError(
+                    f"transaction {self.label!r} was interrupted and stored nothing, and its input "
+                    "is too large to have been kept; run the transaction again"
+                )
+            self._abort()
+            self._begin()
+            self._must_restart, self._sent = False, 0
+        response = {}
+        for load in self._loads[self._sent :]:
+            try:
+                response = load.send(txn_id=self.id, two_phase_commit=True)
+            except Transient as failure:
+                self._must_restart = True
+                failure.may_have_applied = False  # this transaction will never commit
+                raise
+            self._sent += 1
+        return response
+
+    def _advance(self, operation: str, **headers: str) -> dict[str, Any]:
+        if self.state == "open":
+            self._send_loads()
+        response, error = self._request(operation, txn_id=str(self.id), **headers)
+        if error is None or _reported_state(error) in ("committed", "visible"):
+            return response
+        if self.state == "open" and str(error).startswith(TOO_FEW_REPLICAS):
+            self._must_restart = True
+            raise Transient(str(error), may_have_applied=False)
+        raise error
+
+    def _abort(self) -> None:
+        _, error = self._request("abort", txn_id=str(self.id))
+        if error is not None and _reported_state(error) != "aborted":
+            raise error
+
+    def _request(
+        self, operation: str, **headers: str
+    ) -> tuple[dict[str, Any], RequestError | None]:
+        target = route(self.db, "_stream_load_2pc")
+        response = self._http.send("PUT", target, headers={"txn_operation": operation, **headers})
+        body = expect(response, "status")
+        succeeded = body["status"] == "Success"
+        return body, None if succeeded else refusal(error_message(response), response)
+
+    def _abandon(self) -> bool:
+        """Tries to abort after an error, and returns whether the server has confirmed it."""
+        if self.state in ("committed", "aborted", "unknown"):
+            return self.state == "aborted"
+        self.state = "aborted"
+        self._has_failed = True
+        try:
+            Retry(f"abort {self.label!r}", min(CLEANUP_S, self._http.retry_for)).run(self._abort)
+        except Error as error:
+            log.warning("transaction %d of database %s may stay open: %s", self.id, self.db, error)
+            return False
+        return True
+
+    @contextlib.contextmanager
+    def _abandoning(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException:
+            self._abandon()
+            raise
+
+
+def _reported_state(error: RequestError) -> str | None:
+    """Returns the state in the response to a repeated commit or abort."""
+    match = ALREADY.match(str(error))
+    return match[1] if match else None
