@@ -23,6 +23,7 @@ from .errors import (
     UnavailableError,
 )
 from .producer import Producer
+from .server import LocalClient, StartError, StopError, start
 from .transaction import Transaction
 
 __all__ = [
@@ -34,11 +35,15 @@ __all__ = [
     "FencedError",
     "InputConsumedError",
     "LoadResult",
+    "LocalClient",
     "OutcomeUnknownError",
     "Producer",
     "RequestError",
     "StalePositionError",
+    "StartError",
+    "StopError",
     "Transaction",
     "UnavailableError",
     "connect",
+    "start",
 ]
