@@ -6,11 +6,12 @@
 ## make playground    leave a cluster with the demo data running
 ## make install       install the programs: PREFIX=/usr/local DESTDIR=
 ## make deb | dist    build a Debian package, or an archive that needs only glibc, and its debug symbols
+## make wheel         build a Python wheel with the client and the programs, in build/wheel
 ## make image         build a container image: IMAGE=tidegate:latest
 ##
 ## make test          the fast tests; `make check` runs only the C unit tests
 ## make test SUITE=x  engines, clients, lake, sources, mirror or upgrade; ARGS="-k spark"
-##                    as root also bare, package, dist or containers
+##                    as root also bare, package, dist, wheel or containers
 ## make ci            what else a change must pass: STAGES="lint asan"
 ## make stress        repeat the changed tests beside busy processes: BASE=main ROUNDS=20
 ## make nightly       slow tests, faults, fuzzing and random seeds (root)
@@ -30,7 +31,7 @@ JOBS ?= $(shell nproc)
 # Stages that mostly wait come first, while the later ones are built. The last need an idle machine.
 CI_STAGES = long lint asan alone
 NIGHTLY_STAGES = slow privileged models browser flink failpoints clang fuzz asan_long alone_slow chaos
-SUITES = engines clients lake sources mirror upgrade bare package dist containers
+SUITES = engines clients lake sources mirror upgrade bare package dist wheel containers
 PREFIX ?= /usr/local
 MINUTES ?= 2
 KILLS ?= 200
@@ -46,7 +47,7 @@ NINJA = ninja -C build -j $(JOBS)
 VENV = build/venv/bin
 PYTHON = $(VENV)/python
 
-.PHONY: all help install deb dist image setup setup-test setup-ci rigs demo playground check test ci \
+.PHONY: all help install deb dist wheel image setup setup-test setup-ci rigs demo playground check test ci \
 	stress nightly coverage docs reference format bench bench-aging bench-peers bench-growth tsan \
 	bench-soak bench-faults bench-export bench-mirror failpoints simulate chaos failover powercut sweep fuzz mutants clean distclean \
 	$(SUITES:%=suite-%)
@@ -72,6 +73,10 @@ deb: all
 dist: all
 	scripts/setup dist
 	packaging/dist.py build
+
+wheel: all
+	scripts/setup dist wheel
+	$${TIDEGATE_DEPS:-build/deps}/wheel/bin/python packaging/make_wheel.py build
 
 image:
 	scripts/build-image
@@ -165,6 +170,12 @@ suite-dist: dist
 	    scripts/test-bare 'tests/package/archive.sh /tmp/*.tar.gz' $$suite build/dist/* || exit; \
 	done
 
+suite-wheel: wheel
+	scripts/setup bare
+	for suite in bookworm trixie; do \
+	    scripts/test-bare 'tests/package/wheel.sh /tmp/*.whl' $$suite build/wheel/*.whl || exit; \
+	done
+
 suite-containers: setup-test dist
 	scripts/setup bare image containers
 	$(PYTHON) tests/containers/run.py $(ARGS)
@@ -191,7 +202,7 @@ bench bench-aging:
 	TIDEGATE_BIN=$${TIDEGATE_BIN:-$(CURDIR)/build/bin} bench/run $(BENCH_ARGS)
 
 bench-peers: GROUPS = peers
-bench-peers: REPORT_PYTHON = $${TIDEGATE_DEPS:-build/deps}/peers/venv/bin/python
+bench-peers: REPORT_PYTHON = PYTHONPATH=client/python/src $${TIDEGATE_DEPS:-build/deps}/peers/venv/bin/python
 bench-soak: GROUPS = soak
 bench-growth bench-soak: REPORT_PYTHON = python3
 bench-peers bench-growth bench-soak:

@@ -114,8 +114,9 @@ class Bundle:
                 "components": [self.file_component(f"lib/tidegate/{file.name}") for file in files],
             }
 
-    def add_libraries(self, programs):
-        """glibc stays outside: it must match the host's loader, name services and encodings."""
+    def add_libraries(self, programs, from_system):
+        """Leaves out the libraries that from_system names, and glibc, which must match the host's
+        loader, name services and encodings."""
         listing = output("ldd", *programs, LD_LIBRARY_PATH="")
         if missing := re.findall(r"(\S+) => not found", listing):
             sys.exit(f"dist: could not find the libraries {' '.join(missing)}")
@@ -124,7 +125,7 @@ class Bundle:
             if Path(path).resolve().is_relative_to(self.root.resolve()):  # see add_arrow
                 continue
             package = package_of(Path(path).resolve())
-            if package.split(":")[0] == "libc6":
+            if package.split(":")[0] == "libc6" or name in from_system:
                 continue
             if output("patchelf", "--print-rpath", path):
                 sys.exit(f"dist: could not bundle {path}: it has a search path of its own")
@@ -257,33 +258,47 @@ def source_date():
     return int(epoch or (SOURCE / "CHANGELOG.md").stat().st_mtime)
 
 
-def main(build):
+def read_cache(build):
+    return dict(re.findall(r"^(\w+):\w+=(.*)", (build / "CMakeCache.txt").read_text(), re.M))
+
+
+def assemble(build, root, from_system=()):
+    """Creates the directory `root` with the programs and all that they need, except glibc and the
+    libraries that from_system names. Returns its Bundle."""
     if not shutil.which("dpkg-query"):
-        sys.exit("dist: the archive can be built only on Debian or Ubuntu; try `make image`")
-    cache = dict(re.findall(r"^(\w+):\w+=(.*)", (build / "CMakeCache.txt").read_text(), re.M))
-    version, epoch = cache["CMAKE_PROJECT_VERSION"], source_date()
+        sys.exit("dist: libraries can be bundled only on Debian or Ubuntu; try `make image`")
+    cache = read_cache(build)
+    version, deps = cache["CMAKE_PROJECT_VERSION"], Path(cache["TIDEGATE_DEPS"])
+    with tempfile.TemporaryDirectory(dir=root.parent) as stage:
+        output("cmake", "--install", build, "--strip", "--prefix", "/usr/local", DESTDIR=stage)
+        Path(stage, "usr/local").rename(root)
+        Path(stage, "etc").rename(root / "etc")
+    shutil.copyfile(SOURCE / "LICENSE", root / "LICENSE")
+    shutil.copytree("/usr/share/common-licenses", root / DOC / "licenses/common")
+
+    bundle = Bundle(root)
+    bundle.add_arrow(deps)
+    bundle.add_libraries(sorted(root.glob("bin/*")), from_system)
+    bundle.add_compiled_in(deps)
+    bundle.add_data()
+    bundle.add_source_offer(version)
+    bill = bundle.bill_of_materials(version, source_date())
+    (root / DOC / "sbom.cdx.json").write_text(json.dumps(bill, indent=2) + "\n")
+    return bundle
+
+
+def main(build):
+    version, epoch = read_cache(build)["CMAKE_PROJECT_VERSION"], source_date()
     name = f"tidegate-{version}-linux-{platform.machine()}"
     dist = build / "dist"
     shutil.rmtree(dist, ignore_errors=True)
     with tempfile.TemporaryDirectory(dir=build) as stage:
-        output("cmake", "--install", build, "--strip", "--prefix", "/usr/local", DESTDIR=stage)
-        root = Path(stage, "usr/local").rename(Path(stage, name))
-        Path(stage, "etc").rename(root / "etc")
-        shutil.copyfile(SOURCE / "LICENSE", root / "LICENSE")
-        shutil.copytree("/usr/share/common-licenses", root / DOC / "licenses/common")
-
-        bundle = Bundle(root)
-        bundle.add_arrow(Path(cache["TIDEGATE_DEPS"]))
-        bundle.add_libraries(sorted(root.glob("bin/*")))
-        bundle.add_compiled_in(Path(cache["TIDEGATE_DEPS"]))
-        bundle.add_data()
-        bundle.add_source_offer(version)
-        bill = json.dumps(bundle.bill_of_materials(version, epoch), indent=2) + "\n"
-        (root / DOC / "sbom.cdx.json").write_text(bill)
+        root = Path(stage, name)
+        bundle = assemble(build, root)
         write_checksums(root)
 
         dist.mkdir()
-        (dist / f"{name}.cdx.json").write_text(bill)
+        shutil.copyfile(root / DOC / "sbom.cdx.json", dist / f"{name}.cdx.json")
         write_archive(root, dist / f"{name}.tar.gz", epoch)
         symbols = Path(stage, f"{name}-debug")
         split_symbols([build / "bin" / program.name for program in root.glob("bin/*")], symbols)

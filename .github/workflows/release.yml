@@ -43,7 +43,7 @@ jobs:
       - name: Check that the tag names this version
         run: grep -F "project(tidegate VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt
       - run: make test
-      - run: make test SUITE="package dist"
+      - run: make test SUITE="package dist wheel"
       - run: mkdir release && cp build/*.deb build/*.ddeb build/dist/tidegate-* release
       - name: Add the sources of the bundled libraries, as the LGPL requires for some
         run: |
