@@ -47,6 +47,17 @@ class Delta:
         expect("rows in Delta Lake", table.to_pyarrow_dataset().count_rows(), commits * len(rows))
         return commits / seconds
 
+    def append_all(self, frames):
+        """Commits each frame to a new table, without syncs. Returns seconds and CPU seconds."""
+        shutil.rmtree(self.directory, ignore_errors=True)
+        began, cpu = time.perf_counter(), time.process_time()
+        table = deltalake.DeltaTable.create(self.directory, frames[0].schema)
+        for frame in frames:
+            deltalake.write_deltalake(table, frame, mode="append")
+        costs = time.perf_counter() - began, time.process_time() - cpu
+        expect("rows in Delta Lake", table.to_pyarrow_dataset().count_rows(), sum(map(len, frames)))
+        return costs
+
     def overwrite(self, dataset):
         deltalake.write_deltalake(self.directory, read_csv(dataset), mode="overwrite")
 

@@ -16,7 +16,7 @@ import document
 import harness
 from document import number
 from harness import expect
-from tidegate import Tidegate, request
+from tidegate_cluster import Tidegate, request
 
 CLIENTS = 8
 SAMPLE_MEMORY_S = 0.05

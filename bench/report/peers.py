@@ -18,18 +18,20 @@ import datasets
 import document
 import harness
 from clickhouse import ClickHouse
-from delta import Delta
+from delta import Delta, read_csv
 from document import number
 from etcd import Etcd
 from harness import expect
 from mariadb import MariaDB
 from postgres import INSTALLATIONS, Postgres
-from tidegate import Tidegate
+from python_client import PythonClient
+from tidegate_cluster import Tidegate
 
 BULK_ROWS, JSON_ROWS = 5_000_000, 2_000_000
 COLD_LOADS = 4  # of BULK_ROWS each
 HISTORY_KEYS, REVISIONS = 1_000_000, 20
 ARCHIVED_LOADS = 20_000
+PYTHON_COMMITS = 300
 # {(key model, PostgreSQL's standbys): {clients: target}}
 SMALL_TARGETS = {
     ("DUPLICATE", 2): {1: 1.0, 32: 1.6},
@@ -201,6 +203,29 @@ def small(run):
             work = f"100-row loads, {text}{tables[model][1]}"
             rows.append(row(work, "loads/s", samples[model], peer, samples[peer], target))
     return rows
+
+
+def python(run):
+    """load frames from Python into a single node (Delta Lake)"""
+    ours, delta = PythonClient(run), Delta(run)
+    frame = read_csv(datasets.lineorder(run, run.scaled(BULK_ROWS)))
+    count = run.scaled(PYTHON_COMMITS)
+    pieces = [frame.slice(100 * i, 100).combine_chunks() for i in range(count)]
+
+    def costs(frames):
+        """Returns our seconds and CPU seconds, and then those of the peer."""
+        samples = run.alternate({side: partial(side.append_all, frames) for side in (ours, delta)})
+        return *zip(*samples[ours]), *zip(*samples[delta])
+
+    work = "load a frame from Python"
+    our_s, our_cpu, their_s, their_cpu = costs([frame])
+    rows = [
+        row(work, "s", our_s, delta.name, their_s, 1.0),
+        row(f"{work}, CPU time", "CPU s", our_cpu, delta.name, their_cpu),
+    ]
+    work = f"{count} commits of 100 rows from Python"
+    _, our_cpu, _, their_cpu = costs(pieces)
+    return [*rows, row(work, "CPU s", our_cpu, delta.name, their_cpu, 0.333)]
 
 
 def decisions(run):
@@ -431,6 +456,7 @@ if __name__ == "__main__":
         size,
         archive,
         small,
+        python,
         buckets,
         decisions,
         gets,

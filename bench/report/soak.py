@@ -23,7 +23,7 @@ import document
 import harness
 from document import number
 from harness import GENERATORS, expect
-from tidegate import Tidegate, request
+from tidegate_cluster import Tidegate, request
 
 SECONDS, SAMPLES = 45 * 60, 45
 ROCKSDB_SECONDS = 20 * 60
