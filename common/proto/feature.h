@@ -20,6 +20,8 @@ enum feature {
     FEATURE_VACANT_REPLICAS = 4,
     /* The rowsets of precommitted transactions are copied to the replicas that lack them. */
     FEATURE_PRECOMMIT_REPAIR = 4,
+    /* A read can include the rows of a precommitted transaction. */
+    FEATURE_PRECOMMIT_READS = 4,
     /* Committed labels are kept beyond label_keep_s, and restores and reverts beyond the horizon. */
     FEATURE_LABEL_HISTORY = 4,
     /* A log entry that is ahead of the leader's wall clock carries a reading of that clock. */

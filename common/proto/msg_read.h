@@ -11,6 +11,7 @@
 #include "common/catalog/schema.h"
 #include "common/catalog/table_zones.h"
 #include "common/proto/message.h"
+#include "common/proto/msg_publish.h"
 #include "common/types/ids.h"
 #include "common/types/time_zone.h"
 
@@ -87,6 +88,23 @@ RECORD_DECLARE(read_by_id, READ_BY_ID_FIELDS);
     F(UINT(uint64_t), checksum) /* of the list */
 RECORD_DECLARE(read_piece, READ_PIECE_FIELDS);
 
+/* A precommitted transaction whose rows a read adds to the version of its bound, the *base version*.
+ * The bound is "latest" or a time that has just been closed. All zero for other reads. */
+#define READ_PRECOMMIT_FIELDS(F)                                                       \
+    F(UINT(txn_id), txn)                                                               \
+    F(CHARS(LABEL_BYTES), label) /* used if `txn` is 0 */                              \
+    F(CHARS(NAME_BYTES), db)     /* of the label */                                    \
+    F(CHARS(NAME_BYTES), user)   /* who must have the right to commit it */            \
+    F(BOOL, allows_other_table)  /* one that it does not write is read as committed */ \
+    /* The number of the TG_NOT_YET that an earlier attempt of this read got, or 0. */ \
+    F(UINT(version_t), awaited)
+RECORD_DECLARE(read_precommit, READ_PRECOMMIT_FIELDS);
+
+static inline bool read_precommit_is_set(const struct read_precommit *precommit)
+{
+    return precommit->txn != 0 || precommit->label[0] != '\0';
+}
+
 #define MSG_READ_POINT_FIELDS(F)                                                                       \
     F(CHARS(NAME_BYTES), db)                                                                           \
     F(CHARS(NAME_BYTES), table)                                                                        \
@@ -104,7 +122,9 @@ RECORD_DECLARE(read_piece, READ_PIECE_FIELDS);
     F(ADDED(BOOL), wants_outline)                                                                      \
     F(ADDED(RECORD(read_ranges)), ranges) /* like `keys`, lets the reply omit other partitions */      \
     F(ADDED(RECORD(read_by_id)), by_id)                                                                \
-    F(ADDED(RECORD(read_piece)), piece)
+    F(ADDED(RECORD(read_piece)), piece)                                                                \
+    /* An older coordinator ignores this, so the sender must check the reply's `txn`. */               \
+    F(ADDED(RECORD(read_precommit)), precommit)
 MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
 /* The leader's promise that the read points of past versions and times stay valid for `us`
@@ -114,6 +134,17 @@ MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
     F(UINT(uint32_t), us)
 RECORD_DECLARE(read_lease, READ_LEASE_FIELDS);
 
+/* What the commit of a precommitted transaction would do to one tablet. All zero if nothing. */
+#define TABLET_PRECOMMIT_FIELDS(F)                                   \
+    F(BOOL, replace) /* the rows of the base version are left out */ \
+    F(LIST(RECORD(publish_rowset), rowset_count, LOADS_PER_TXN_MAX), rowsets) /* as in a bind */
+RECORD_DECLARE(tablet_precommit, TABLET_PRECOMMIT_FIELDS);
+
+static inline bool tablet_precommit_is_set(const struct tablet_precommit *precommit)
+{
+    return precommit->replace || precommit->rowset_count > 0;
+}
+
 #define READ_POINT_TABLET_FIELDS(F)                                                         \
     F(UINT(tablet_id), tablet)                                                              \
     /* A replica must have bound up to this (rule 1: version gaps are detected). */         \
@@ -121,7 +152,9 @@ RECORD_DECLARE(read_lease, READ_LEASE_FIELDS);
     F(UINT(uint32_t), loss_generation) /* how often the tablet has lost data */             \
     F(UINT(uint32_t), ready) /* number of replicas that are not lagging; they come first */ \
     F(ARRAY(UINT(node_id), replica_count, REPLICAS_MAX), replicas)                          \
-    F(ADDED(UINT(version_t)), clustered) /* its partition's clustering mark */
+    F(ADDED(UINT(version_t)), clustered) /* its partition's clustering mark */              \
+    /* If it has rowsets, only replicas that have sealed them all are `ready`. */           \
+    F(ADDED(RECORD(tablet_precommit)), precommit)
 RECORD_DECLARE(read_point_tablet, READ_POINT_TABLET_FIELDS);
 
 #define READ_POINT_NODE_FIELDS(F) \
@@ -151,7 +184,7 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
  * TG_EXPIRED (with CAUSE_HISTORY_EXPIRED or CAUSE_NAME_REUSED). The number of CAUSE_NOT_A_TABLE is
- * the closed timestamp. */
+ * the closed timestamp. txn_read_point.h has the errors of a request with `precommit`. */
 #define MSG_READ_POINT_REPLY_FIELDS(F)                                                            \
     F(UINT(table_id), table)                                                                      \
     F(UINT(version_t), version)                                                                   \
@@ -190,7 +223,9 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     /* A later version may have become visible out of commit order; see txn_note_delay. */        \
     F(ADDED(BOOL), precedes_delayed)                                                              \
     /* The bound is a version that an earlier table of the name had too. */                       \
-    F(ADDED(BOOL), is_ambiguous)
+    F(ADDED(BOOL), is_ambiguous)                                                                  \
+    /* The request's precommitted transaction, or 0. `version` is then the base version. */       \
+    F(ADDED(UINT(txn_id)), txn)
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */
@@ -234,6 +269,13 @@ enum {
 enum read_tablet_mode {
     READ_TABLET_ROWS = 0,   /* the rows visible at `version` */
     READ_TABLET_CHANGES = 1 /* every row written in (after, version], in version order */
+};
+
+/* Which rows a read with precommitted rowsets returns. The last two are the sides of a difference. */
+enum precommit_use {
+    PRECOMMIT_ALL_ROWS = 0,
+    PRECOMMIT_KEYS_BEFORE = 1, /* the keys in those rowsets, as the base version has them */
+    PRECOMMIT_KEYS_AFTER = 2   /* the same keys, as the commit would leave them */
 };
 
 enum { READ_CONDITION_BYTES_MAX = 1024 * 1024 };
@@ -288,7 +330,10 @@ RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
     F(ADDED(RECORD(hidden_loads)), hidden) /* as in the read point */                                        \
     /* DUPLICATE: if not 0, only the rows that this version added, which must be in the era of `version`. */ \
     F(ADDED(UINT(version_t)), only_load)                                                                     \
-    F(ADDED(BOOL), with_versions) /* add COLUMN_ID_VERSION, as CHANGES does */
+    F(ADDED(BOOL), with_versions) /* add COLUMN_ID_VERSION, as CHANGES does */                               \
+    /* Merged as if they were version + 1. Sent only with FEATURE_PRECOMMIT_READS. */                        \
+    F(ADDED(RECORD(tablet_precommit)), precommit)                                                            \
+    F(ADDED(RANGE(enum precommit_use, 0, PRECOMMIT_KEYS_AFTER)), precommit_use)
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
 static inline bool msg_read_tablet_has_versions(const struct msg_read_tablet *message)
@@ -298,7 +343,8 @@ static inline bool msg_read_tablet_has_versions(const struct msg_read_tablet *me
 
 /* The payload is one block (rowset_block.h), or empty without rows. A read with a condition may
  * return none before it is done, so that it responds in time. Errors: TG_BEHIND (the
- * replica has not bound the required version), TG_CORRUPT, TG_NOT_FOUND. */
+ * replica has not bound the required version), TG_STALE (it lacks a precommitted rowset), TG_CORRUPT,
+ * TG_NOT_FOUND. */
 #define MSG_READ_TABLET_REPLY_FIELDS(F)                                       \
     F(UINT(uint64_t), rows)                                                   \
     F(UINT(uint64_t), digest) /* if requested: the sum of the rows' hashes */ \

@@ -82,22 +82,31 @@ static inline bool sql_txn_is_lost_after(int err)
     "the statement may need rows that this transaction has written to table '%s', which cannot " \
     "be read before COMMIT; commit first"
 
-#define SQL_SESSION_FIELDS(F)                                                                 \
-    F(CHARS(NAME_BYTES), db) /* the default database and DATABASE(); may be "" */             \
-    F(CHARS(NAME_BYTES), user)                                                                \
-    F(CHARS(NAME_BYTES), time_zone) /* "" unless the client chose one */                      \
-    F(UINT(uint64_t), select_limit) /* of a SELECT without LIMIT; 0 for none */               \
-    F(RANGE(enum sql_encoding, 0, SQL_ROWS_MYSQL), encoding)                                  \
-    F(LIST(RECORD(sql_variable), variable_count, SQL_VARIABLES_MAX), variables)               \
-    F(ADDED(CHARS(NAME_BYTES)), cluster_zone) /* as in struct table_zones */                  \
-    F(ADDED(BOOL), describes) /* a SELECT returns its columns, and reads no rows */           \
-    F(ADDED(RANGE(enum sql_txn_step, 0, SQL_TXN_SNAPSHOT)), step)                             \
-    F(ADDED(RECORD(sql_transaction)), transaction)                                            \
-    F(ADDED(RECORD(read_set)), reads)       /* of the transaction, or since the WRITE lock */ \
-    F(ADDED(BOOL), is_serializable)         /* and not read-only */                           \
-    F(ADDED(UINT(uint32_t)), feature_level) /* as far as the coordinator knows */             \
-    F(ADDED(BOOL), checks_snapshot)         /* a SERIALIZABLE read that no commit may check */
+#define SQL_SESSION_FIELDS(F)                                                                       \
+    F(CHARS(NAME_BYTES), db) /* the default database and DATABASE(); may be "" */                   \
+    F(CHARS(NAME_BYTES), user)                                                                      \
+    F(CHARS(NAME_BYTES), time_zone) /* "" unless the client chose one */                            \
+    F(UINT(uint64_t), select_limit) /* of a SELECT without LIMIT; 0 for none */                     \
+    F(RANGE(enum sql_encoding, 0, SQL_ROWS_MYSQL), encoding)                                        \
+    F(LIST(RECORD(sql_variable), variable_count, SQL_VARIABLES_MAX), variables)                     \
+    F(ADDED(CHARS(NAME_BYTES)), cluster_zone) /* as in struct table_zones */                        \
+    F(ADDED(BOOL), describes) /* a SELECT returns its columns, and reads no rows */                 \
+    F(ADDED(RANGE(enum sql_txn_step, 0, SQL_TXN_SNAPSHOT)), step)                                   \
+    F(ADDED(RECORD(sql_transaction)), transaction)                                                  \
+    F(ADDED(RECORD(read_set)), reads)       /* of the transaction, or since the WRITE lock */       \
+    F(ADDED(BOOL), is_serializable)         /* and not read-only */                                 \
+    F(ADDED(UINT(uint32_t)), feature_level) /* as far as the coordinator knows */                   \
+    F(ADDED(BOOL), checks_snapshot)         /* a SERIALIZABLE read that no commit may check */      \
+    /* If one is set, a SELECT reads the tables of this precommitted transaction with its rows. The \
+     * label belongs to `db`. Sent only with FEATURE_PRECOMMIT_READS. */                            \
+    F(ADDED(UINT(txn_id)), precommit_txn)                                                           \
+    F(ADDED(CHARS(LABEL_BYTES)), precommit_label)
 RECORD_DECLARE(sql_session, SQL_SESSION_FIELDS);
+
+static inline bool sql_session_reads_precommit(const struct sql_session *session)
+{
+    return session->precommit_txn != 0 || session->precommit_label[0] != '\0';
+}
 
 #define MSG_SQL_OPEN_FIELDS(F)                                                                  \
     F(CHARS(UUID_TEXT_SIZE), id) /* random; also the default label */                           \

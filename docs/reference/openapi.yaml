@@ -445,6 +445,8 @@ paths:
         - $ref: '#/components/parameters/version'
         - $ref: '#/components/parameters/as_of'
         - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/read_txn_id'
+        - $ref: '#/components/parameters/read_label'
         - $ref: '#/components/parameters/table_id'
         - $ref: '#/components/parameters/columns'
         - $ref: '#/components/parameters/where'
@@ -483,6 +485,8 @@ paths:
         - $ref: '#/components/parameters/version'
         - $ref: '#/components/parameters/as_of'
         - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/read_txn_id'
+        - $ref: '#/components/parameters/read_label'
         - $ref: '#/components/parameters/table_id'
         - $ref: '#/components/parameters/columns'
         - $ref: '#/components/parameters/where'
@@ -520,6 +524,8 @@ paths:
         - $ref: '#/components/parameters/version'
         - $ref: '#/components/parameters/as_of'
         - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/read_txn_id'
+        - $ref: '#/components/parameters/read_label'
         - $ref: '#/components/parameters/table_id'
         - $ref: '#/components/parameters/columns'
         - $ref: '#/components/parameters/where'
@@ -541,7 +547,9 @@ paths:
       operationId: getChanges
       tags: [Reads]
       summary: Read the changes of a table
-      description: Either after or token is required.
+      description: >-
+        Either after or token is required, except with txn_id or label. Those need mode=net or mode=keys, and
+        return what the transaction's commit would change.
       servers: [*coordinator, *participant]
       x-requires: [SELECT_PRIV]
       parameters:
@@ -556,6 +564,8 @@ paths:
         - $ref: '#/components/parameters/version'
         - $ref: '#/components/parameters/as_of'
         - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/read_txn_id'
+        - $ref: '#/components/parameters/read_label'
         - $ref: '#/components/parameters/table_id'
         - $ref: '#/components/parameters/columns'
         - $ref: '#/components/parameters/where'
@@ -663,6 +673,8 @@ paths:
       parameters:
         - $ref: '#/components/parameters/catalog'
         - $ref: '#/components/parameters/timezone'
+        - $ref: '#/components/parameters/read_txn_id'
+        - $ref: '#/components/parameters/read_label'
       requestBody:
         required: true
         content:
@@ -694,6 +706,8 @@ paths:
         - $ref: '#/components/parameters/catalog'
         - $ref: '#/components/parameters/db'
         - $ref: '#/components/parameters/timezone'
+        - $ref: '#/components/parameters/read_txn_id'
+        - $ref: '#/components/parameters/read_label'
       requestBody:
         required: true
         content:
@@ -2408,6 +2422,18 @@ components:
       in: query
       description: A savepoint, instead of a version
       schema: {type: string}
+    read_txn_id:
+      name: txn_id
+      in: query
+      description: >-
+        Reads the tables of this precommitted transaction as they would be if it committed now. Needs the right
+        to commit it. A statement must be a SELECT.
+      schema: {type: integer, format: int64}
+    read_label:
+      name: label
+      in: query
+      description: Like txn_id, by the transaction's label in the database of the path
+      schema: {type: string}
     columns:
       name: columns
       in: query
@@ -2624,6 +2650,12 @@ components:
           schema: {type: integer, format: int64}
         X-Tidegate-As-Of:
           description: Its completion time, or a later one if the name meant another table then
+          schema: {type: integer, format: int64}
+        X-Tidegate-Txn-Id:
+          description: The precommitted transaction that was read; there is then no version, time or token
+          schema: {type: integer, format: int64}
+        X-Tidegate-Base-Version:
+          description: The committed version to which that transaction's rows were added
           schema: {type: integer, format: int64}
         X-Tidegate-Table-Id:
           description: For table_id

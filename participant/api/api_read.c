@@ -13,7 +13,7 @@
 #include "common/base/json.h"
 #include "participant/api/read_stream.h"
 
-enum { PARAMETER_SHOWN_BYTES = 64 };
+enum { PARAMETER_SHOWN_BYTES = 64, HEADERS_BYTES = 384 + FEED_TOKEN_BYTES };
 
 static const char *const CONTENT_TYPES[] = {
     [RESULT_JSON_LINES] = "application/x-ndjson",
@@ -29,11 +29,17 @@ struct http_read {
     char user[NAME_BYTES];
 };
 
+/* Loads report the errors of a transaction with HTTP 200, which a reader would take for rows. */
+static int status_of(int err)
+{
+    return err == TG_TXN_NOT_FOUND ? 404 : err == TG_TXN_STATE ? 409 : tg_err_http_status(err);
+}
+
 static void print_error(int err, const struct tg_errmsg *msg, struct buf *out)
 {
     const char *title = err == TG_NOT_FOUND ? "Not Found" : err == TG_EXPIRED ? "EXPIRED" : "Error";
 
-    buf_printf(out, "{\"msg\":\"%s\",\"code\":%d,\"data\":", title, tg_err_http_status(err));
+    buf_printf(out, "{\"msg\":\"%s\",\"code\":%d,\"data\":", title, status_of(err));
     json_append_cstr(out, msg->text[0] != 0 ? msg->text : tg_strerror(err));
     if (tg_cause(err, msg) == CAUSE_HISTORY_EXPIRED)
         buf_printf(out, ",\"earliest_version\":%" PRIu64, msg->number);
@@ -73,26 +79,47 @@ static int check_parameters(const struct http_request *request, enum read_kind k
     return TG_INVALID;
 }
 
-static void set_headers(void *data, const struct msg_read_point_reply *point, const char *token)
+/* No header names the state that was read, because no later request can return to it. */
+static void print_precommit_headers(const struct msg_read_point_reply *point,
+                                    char headers[HEADERS_BYTES])
 {
-    struct http_read *read = data;
-    char headers[384 + FEED_TOKEN_BYTES];
+    snprintf(headers, HEADERS_BYTES,
+             "X-Tidegate-Txn-Id: %" PRIu64 "\r\nX-Tidegate-Base-Version: %" PRIu64
+             "\r\nX-Tidegate-Table-Id: %" PRIu64 "\r\n%s",
+             point->txn, point->version, point->table,
+             point->more ? "X-Tidegate-More: true\r\n" : "");
+}
+
+static void print_headers(const struct http_read *read, const struct msg_read_point_reply *point,
+                          const char *token, char headers[HEADERS_BYTES])
+{
     int len = 0;
 
     if (!read->request.of_database)
-        len = snprintf(headers, sizeof headers, "X-Tidegate-Version: %" PRIu64 "\r\n",
-                       point->version);
+        len =
+            snprintf(headers, HEADERS_BYTES, "X-Tidegate-Version: %" PRIu64 "\r\n", point->version);
     if (read->request.of_database || point->time_us != 0)
-        len += snprintf(headers + len, sizeof headers - (size_t)len,
+        len += snprintf(headers + len, HEADERS_BYTES - (size_t)len,
                         "X-Tidegate-As-Of: %" PRIu64 "\r\n",
                         point->named_us != 0 ? point->named_us : point->time_us);
 
     if (!read->request.of_database)
-        len += snprintf(headers + len, sizeof headers - (size_t)len,
+        len += snprintf(headers + len, HEADERS_BYTES - (size_t)len,
                         "X-Tidegate-Table-Id: %" PRIu64 "\r\n", point->table);
     if (token != NULL)
-        snprintf(headers + len, sizeof headers - (size_t)len, "X-Tidegate-Token: %s\r\n%s", token,
+        snprintf(headers + len, HEADERS_BYTES - (size_t)len, "X-Tidegate-Token: %s\r\n%s", token,
                  point->more ? "X-Tidegate-More: true\r\n" : "");
+}
+
+static void set_headers(void *data, const struct msg_read_point_reply *point, const char *token)
+{
+    struct http_read *read = data;
+    char headers[HEADERS_BYTES];
+
+    if (point->txn != 0)
+        print_precommit_headers(point, headers);
+    else
+        print_headers(read, point, token, headers);
     read_stream_headers(read->stream,
                         read->request.as_parquet ? "application/vnd.apache.parquet"
                                                  : CONTENT_TYPES[read->request.format],
@@ -158,7 +185,7 @@ static void on_done(void *data, int err, const struct tg_errmsg *msg, struct buf
         read_stream_end(read->stream, rest);
     } else {
         print_error(err, msg, &body);
-        read_stream_fail(read->stream, tg_err_http_status(err), &body);
+        read_stream_fail(read->stream, status_of(err), &body);
     }
     free_read(read);
 }
@@ -188,6 +215,7 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
     read_stream_record(read->stream, is_feed ? NULL : history);
     memcpy(read->user, params->user, sizeof read->user);
     memcpy(read->request.by_id.user, params->user, sizeof read->user);
+    memcpy(read->request.precommit.user, params->user, sizeof read->user);
     read_stream_list(read->stream, guard_processes(guard), read->user, read->request.db,
                      api_respond_error);
     struct read_sink sink = {.describe = set_headers,

@@ -74,6 +74,9 @@ static bool parse(struct sql_work *work, struct slice sql, struct sql_statement 
         s->selects->tablets != NULL || s->selects->order.limit != SQL_NO_LIMIT ||
         s->selects->order.offset > 0)
         return refuse(&work->ctx);
+    if (s->tables[0].label != NULL)
+        return sql_fail(&work->ctx, TG_UNSUPPORTED,
+                        "a plan cannot read a precommitted transaction; use _scan with label=");
     return true;
 }
 

@@ -83,7 +83,8 @@ static void send_request(struct point_resolver *resolver, uint16_t type,
 
     msg_read_point_encode(request, &head);
     /* Followers can resolve historical and local reads, which therefore survive an election. */
-    if (request->local || request->bound.at != READ_LATEST)
+    if ((request->local || request->bound.at != READ_LATEST) &&
+        !read_precommit_is_set(&request->precommit))
         leader_client_call_any(resolver->leader, type, &head, timeout_ms, done, data);
     else
         leader_client_call(resolver->leader, type, &head, timeout_ms, 0, done, data);
@@ -271,7 +272,8 @@ void point_resolver_ask(struct point_resolver *resolver, const struct msg_read_p
                                             .read_epoch = request->read_epoch,
                                             .wants_lease = request->wants_lease},
                                 .shares = may_share && request->bound.at == READ_LATEST &&
-                                          !request->local && !request->with_changes,
+                                          !request->local && !request->with_changes &&
+                                          !read_precommit_is_set(&request->precommit),
                                 .asked_us = clock_monotonic_us(clock_system()),
                                 .done = done,
                                 .data = data};

@@ -209,6 +209,56 @@ static int get_before(struct parser *p, struct read_request *request)
     return err;
 }
 
+/* txn_id= and label=. An empty or zero value is an error, because it would read the committed rows. */
+static int get_precommit(struct parser *p, struct read_request *request)
+{
+    struct read_precommit *precommit = &request->precommit;
+    int err = get(p, "txn_id");
+
+    if (err == 0 && !ascii_parse_uint(p->text, 1, UINT64_MAX, &precommit->txn))
+        return tg_fail(p->msg, TG_INVALID, "parameter txn_id must be the id of a transaction");
+    if (err == 0 || err == TG_NOT_FOUND)
+        err = get(p, "label");
+    if (err != 0)
+        return err == TG_NOT_FOUND ? 0 : err;
+    const size_t len = strlen(p->text);
+    if (precommit->txn != 0)
+        return tg_fail(p->msg, TG_INVALID, "txn_id and label are mutually exclusive");
+    if (len == 0 || len >= sizeof precommit->label)
+        return tg_fail(p->msg, TG_INVALID, "parameter label must have 1 to %zu bytes",
+                       sizeof precommit->label - 1);
+    memcpy(precommit->label, p->text, len + 1);
+    memcpy(precommit->db, request->db, sizeof precommit->db);
+    return 0;
+}
+
+/* Refuses the parameters that select committed versions, in a read of a precommitted transaction. */
+static int check_precommit(struct parser *p, const struct read_request *request)
+{
+    static const char *const excluded[] = {"version", "as_of", "savepoint", "after",
+                                           "until",   "token", "wait_ms",   "for_backup"};
+
+    for (size_t i = 0; i < sizeof excluded / sizeof excluded[0]; i++)
+        if (p->lookup(p->ctx, excluded[i], 0, p->text, sizeof p->text) != TG_NOT_FOUND)
+            return tg_fail(p->msg, TG_INVALID, "txn_id and label cannot be combined with %s",
+                           excluded[i]);
+    if (request->local)
+        return tg_fail(p->msg, TG_INVALID,
+                       "txn_id and label cannot be combined with consistency=local");
+    return 0;
+}
+
+/* The difference that a precommitted transaction would make. Both bounds remain "latest". */
+static int get_precommit_changes(struct parser *p, struct read_request *request)
+{
+    int err = get_mode(p, request);
+
+    if (err == 0 && request->mode != FEED_NET && request->mode != FEED_KEYS)
+        return tg_fail(p->msg, TG_INVALID,
+                       "txn_id and label need the _changes of a table, with mode=net or mode=keys");
+    return err != 0 ? err : get_before(p, request);
+}
+
 static int get_changes(struct parser *p, struct read_request *request)
 {
     bool has_token = false;
@@ -233,9 +283,6 @@ static int get_changes(struct parser *p, struct read_request *request)
                        "_changes needs after= (a version, a time or earliest) or token=");
     if (err == 0 && has_token && has_after)
         return tg_fail(p->msg, TG_INVALID, "after and token are mutually exclusive");
-    if (err == 0 && request->limit > READ_CHANGES_LIMIT_MAX)
-        return tg_fail(p->msg, TG_INVALID, "limit of _changes is at most %d",
-                       READ_CHANGES_LIMIT_MAX);
     return err;
 }
 
@@ -353,6 +400,11 @@ static int get_all(struct parser *p, struct read_request *request)
     if (err == 0)
         err = get_choice(p, "consistency", "strong", "local", &request->local);
     if (err == 0)
+        err = get_precommit(p, request);
+    const bool reads_precommit = read_precommit_is_set(&request->precommit);
+    if (err == 0 && reads_precommit)
+        err = check_precommit(p, request);
+    if (err == 0)
         err = get_format(p, request);
     if (err == 0)
         err = get_choice(p, "order", "none", "key", &request->in_key_order);
@@ -381,7 +433,10 @@ static int get_all(struct parser *p, struct read_request *request)
     if (err == 0 && request->kind == READ_SCAN)
         err = get_backup(p, request);
     if (err == 0 && request->kind == READ_CHANGES)
-        err = get_changes(p, request);
+        err = reads_precommit ? get_precommit_changes(p, request) : get_changes(p, request);
+    if (err == 0 && request->kind == READ_CHANGES && request->limit > READ_CHANGES_LIMIT_MAX)
+        err =
+            tg_fail(p->msg, TG_INVALID, "limit of _changes is at most %d", READ_CHANGES_LIMIT_MAX);
     if (err == 0 && (request->kind == READ_GET || request->mode == FEED_HISTORY)) {
         err = get_texts(p, "key", request->from, &request->from_count);
         if (err == 0 && request->from_count == 0)
@@ -400,15 +455,16 @@ static int get_all(struct parser *p, struct read_request *request)
 #define COMMON_PARAMETERS                                                               \
     "version", "as_of", "savepoint", "columns", "where", "timezone", "limit", "format", \
         "consistency", "include_deleted", "partitions", "table_id"
-#define ROW_PARAMETERS COMMON_PARAMETERS, "order", "ignore_indexes", "explain"
+#define ROW_PARAMETERS COMMON_PARAMETERS, "order", "ignore_indexes", "explain", "txn_id", "label"
 
 const char *const *read_request_parameters(enum read_kind kind, size_t *count)
 {
     static const char *const scan[] = {ROW_PARAMETERS, "for_backup", "partition_id"};
     static const char *const get[] = {ROW_PARAMETERS, "key"};
     static const char *const range[] = {ROW_PARAMETERS, "from", "to"};
-    static const char *const changes[] = {COMMON_PARAMETERS, "after", "until", "token",
-                                          "wait_ms",         "mode",  "before"};
+    static const char *const changes[] = {COMMON_PARAMETERS, "after",   "until",
+                                          "token",           "wait_ms", "mode",
+                                          "before",          "txn_id",  "label"};
     static const char *const history[] = {COMMON_PARAMETERS, "after", "until",
                                           "token",           "key",   "before"};
     static const char *const database[] = {"after",  "until", "token",  "wait_ms",    "mode",
@@ -481,6 +537,8 @@ void read_request_point(const struct read_request *request, struct msg_read_poin
     message->local = request->local;
     if (request->by_id.table != 0)
         message->by_id = request->by_id;
+    if (read_precommit_is_set(&request->precommit))
+        message->precommit = request->precommit;
     message->with_changes = request->kind == READ_CHANGES;
     message->after = request->after;
     if (request->mode == FEED_NET || request->mode == FEED_KEYS)

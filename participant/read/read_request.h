@@ -30,11 +30,12 @@ struct read_request {
     enum read_kind kind;
     char db[NAME_BYTES];
     char table[NAME_BYTES];
-    struct read_bound bound; /* version=, as_of=, savepoint=, until= */
-    struct read_bound after; /* _changes */
-    struct feed_token token; /* _changes; zero without one */
-    table_id expected_table; /* table_id=; 0 for whichever has the name */
-    bool checks_versions;    /* they come from a client, who may have them from another table */
+    struct read_bound bound;         /* version=, as_of=, savepoint=, until= */
+    struct read_bound after;         /* _changes */
+    struct read_precommit precommit; /* txn_id=, label=; the caller sets its user */
+    struct feed_token token;         /* _changes; zero without one */
+    table_id expected_table;         /* table_id=; 0 for whichever has the name */
+    bool checks_versions; /* they come from a client, who may have them from another table */
     enum feed_mode mode;
     bool with_before; /* _changes: an update is two rows, the old one and the new one */
     bool of_database; /* _changes: of all tables */

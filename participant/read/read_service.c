@@ -48,6 +48,7 @@
 enum {
     STALE_POINTS_MAX = 8,
     POLL_MS = 100,
+    BASE_WAIT_MS = 10000, /* for the version under a precommitted transaction to become visible */
     EXPRESS_THREADS = 2,
     BATCH_GETS_MAX = 16,
     LOOP_GETS_MAX = 4, /* a busy loop forms larger batches, and so uses the other cores */
@@ -97,6 +98,7 @@ struct read_work {
     struct loop_timer *poll_timer; /* exists only between polls */
     uint64_t poll_deadline_ms;
     table_id polled_table; /* of the previous poll */
+    version_t awaited;     /* see read_precommit */
     struct thread_pool_item item;
     bool express;
     bool blocked;
@@ -493,9 +495,9 @@ static void on_poll_timer(void *data)
 static bool should_poll(const struct read_work *work)
 {
     return work->request->kind == READ_CHANGES && work->request->bound.at == READ_LATEST &&
-           work->point.version <= work->point.after && work->database.table_count == 0 &&
-           work->database.event_count == 0 && !work->database.more &&
-           loop_now_ms(work->service->loop) < work->poll_deadline_ms;
+           work->point.txn == 0 && work->point.version <= work->point.after &&
+           work->database.table_count == 0 && work->database.event_count == 0 &&
+           !work->database.more && loop_now_ms(work->service->loop) < work->poll_deadline_ms;
 }
 
 static void poll_later(struct read_work *work)
@@ -505,6 +507,21 @@ static void poll_later(struct read_work *work)
     discard_point(work);
     work->poll_timer = loop_timer_open(work->service->loop, on_poll_timer, work);
     loop_timer_start(work->poll_timer, POLL_MS, 0);
+}
+
+/* Repeats the request for a precommitted transaction, which has failed because the version under it is
+ * committed but not yet visible. */
+static void await_base(struct read_work *work, const struct tg_errmsg *msg)
+{
+    const uint64_t now_ms = loop_now_ms(work->service->loop);
+
+    if (work->awaited == 0)
+        work->poll_deadline_ms = now_ms + BASE_WAIT_MS;
+    work->awaited = msg->number;
+    if (now_ms < work->poll_deadline_ms)
+        poll_later(work);
+    else
+        finish(work, TG_BUSY, msg);
 }
 
 static bool pin(struct read_work *work)
@@ -603,6 +620,7 @@ static void on_resolved(struct read_work *work, int err, const struct tg_errmsg 
     bool of_database = work->request->of_database;
     table_id token_table = of_database ? 0 : work->request->token.id;
     db_id token_database = of_database ? work->request->token.id : 0;
+    const bool reads_precommit = read_precommit_is_set(&work->request->precommit);
     struct tg_errmsg replaced;
 
     if (atomic_load(work->sink.stop))
@@ -611,8 +629,14 @@ static void on_resolved(struct read_work *work, int err, const struct tg_errmsg 
         finish(work, err,
                TG_ERRMSG("the token is ahead of the table, so it may belong to another table or "
                          "cluster; restart with after=earliest"));
+    else if (err == TG_NOT_YET && reads_precommit && msg->number != 0)
+        await_base(work, msg);
     else if (err != 0)
         finish(work, err, msg);
+    else if (reads_precommit && work->point.txn == 0 && !has_outline(work))
+        finish(work, TG_UNSUPPORTED,
+               TG_ERRMSG("the leader runs an older release, which cannot read a precommitted "
+                         "transaction; upgrade all nodes"));
     else if (token_table != 0 && token_table != work->point.table)
         finish(work, TG_INVALID,
                TG_ERRMSG("the token belongs to another table or a dropped one; restart with "
@@ -689,9 +713,11 @@ static void resolve(struct read_work *work)
     read_request_point(work->request, &message);
     message.read_epoch = read_pins_epoch(work->service->pins);
     message.wants_lease = may_share && !message.with_changes && message.by_id.table == 0 &&
+                          !read_precommit_is_set(&message.precommit) &&
                           (message.bound.at == READ_VERSION || message.bound.at == READ_TIME);
     message.wants_outline = message.wants_outline && !work->outlined;
     message.ranges = work->ranges;
+    message.precommit.awaited = work->awaited;
     if (work->request->of_database) {
         message.piece = work->database.rest;
         message.piece.is_set = true;

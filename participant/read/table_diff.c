@@ -189,7 +189,8 @@ static void choose_tablets(struct merge *m)
 {
     const struct table_read *read = &m->diff->read;
     const struct partition *partition = read->point->partitions.list;
-    bool has_changelog = m->diff->before > 0 && m->diff->before >= read->point->changes_after;
+    bool has_changelog = read->point->txn == 0 && m->diff->before > 0 &&
+                         m->diff->before >= read->point->changes_after;
     /* A revert of a DUPLICATE table changes rows without writing any. */
     bool is_logged = has_changelog && read->only_load == 0 &&
                      hidden_loads_agree(&read->point->hidden, m->diff->before, m->diff->after);
@@ -199,6 +200,9 @@ static void choose_tablets(struct merge *m)
 
         while (tablet >= partition->first_tablet + partition->bucket_count)
             partition++;
+        if (read->point->txn != 0 &&
+            !tablet_precommit_is_set(&read->point->tablets[tablet].precommit))
+            continue;
         bool before = add_tablet(&m->before, partition, tablet);
         bool after = add_tablet(&m->after, partition, tablet);
         m->only_written[tablet] =
@@ -382,8 +386,9 @@ int table_diff_run(const struct table_reader_context *context, const struct tabl
                           tg_must_calloc(diff->read.point->tablet_count + 1, sizeof(bool)),
                       .tally.entries_max = DIFF_TALLY_ENTRIES_MAX};
     side_open(&m.before, diff, diff->before, m.only_written);
-
     side_open(&m.after, diff, diff->after, m.only_written);
+    m.before.read.precommit_use = PRECOMMIT_KEYS_BEFORE;
+    m.after.read.precommit_use = PRECOMMIT_KEYS_AFTER;
     int err = merge_sides(&m);
     side_close(&m.before);
     side_close(&m.after);

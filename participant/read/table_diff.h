@@ -10,7 +10,8 @@
 
 struct table_diff {
     /* The tablets, the key range and the columns to compare, which include the key. The point must be
-     * one of changes, and span both versions. */
+     * one of changes, and span both versions. If it has a precommitted transaction, both are its base
+     * version, and the second side includes the rows of that transaction. */
     struct table_read read;
     version_t before, after;
     bool all_differ;            /* also report the rows that are equal */

@@ -281,7 +281,7 @@ static int write_difference(struct table_feed *f, const char *action, bool only_
     uint8_t resume[FEED_TOKEN_KEY_MAX];
     struct table_diff diff = {.read = read_of(f, &f->images, only_written),
                               .before = f->before,
-                              .after = f->version->version,
+                              .after = f->point->txn != 0 ? f->before : f->version->version,
                               .all_differ = f->version->revives_column,
                               .filter = f->images.filter};
     int err = check_token(f, TOKEN_KEY);
@@ -298,8 +298,10 @@ static int write_difference(struct table_feed *f, const char *action, bool only_
         err = feed_page_may_block(f->page);
     if (err == 0 && diff.read.tablet_count > 0)
         err = table_diff_run(f->context->reader, &diff, write_change, f, f->context->msg);
-    if (err == 0 && f->page->full && !f->page->flushed) /* the last key filled the page */
+    if (err == 0 && f->page->full && !f->page->flushed) { /* the last key filled the page */
+        f->page->head.more = f->point->txn == 0;          /* only a feed can go on */
         end_page(f, (struct feed_token){.kind = TOKEN_ROWS, .after = diff.after});
+    }
     return err == STOP ? 0 : err;
 }
 
@@ -358,10 +360,12 @@ static int write_net(struct table_feed *f)
     const struct read_point_version end = {.version = f->point->version,
                                            .time_us = f->point->time_us,
                                            .revives_column = f->point->revives_column};
+    const struct read_point_version uncommitted = {0}; /* it has no number and no time yet */
+    const bool is_precommit = f->point->txn != 0;
 
     f->before = f->point->after;
-    f->version = &end;
-    int err = end.version > f->before ? write_difference(f, NULL, false) : 0;
+    f->version = is_precommit ? &uncommitted : &end;
+    int err = is_precommit || end.version > f->before ? write_difference(f, NULL, false) : 0;
     f->version = NULL;
     return err;
 }

@@ -75,6 +75,9 @@ struct table_read {
     const bool *only_written;
     version_t written_after, written_until;
     version_t only_load; /* see MSG_READ_TABLET */
+    /* If the point has a precommitted transaction. The sides of a difference may leave out rows that
+     * are equal in both. */
+    enum precommit_use precommit_use;
     /* READ_TABLET_CHANGES: up to this many leading rows of the first version may be left out unread.
      * Needs zeroed stats, whose rows_skipped says how many were by the time of the first batch. */
     uint64_t skip_rows;

@@ -53,6 +53,31 @@ static uint8_t first_replica(const struct tablet_source *source)
     return slow < 0 ? 0 : (uint8_t)slow;
 }
 
+/* Adds to the message what a precommitted transaction would do to the tablet. On entry, source->done says
+ * whether the base version has no rows there. */
+static void add_precommit(struct tablet_source *source, enum precommit_use use)
+{
+    const struct tablet_precommit *precommit = &source->tablet->precommit;
+    struct msg_read_tablet *message = &source->message;
+    /* Rows that are added to a DUPLICATE tablet change no others, so a difference needs only them. */
+    const bool only_added = use != PRECOMMIT_ALL_ROWS && !precommit->replace &&
+                            message->schema.key_model == KEY_DUPLICATE;
+    const bool replaces = precommit->replace || source->done || only_added;
+
+    TG_CHECK(source->point->txn != 0 && message->mode == READ_TABLET_ROWS);
+    if (use == PRECOMMIT_KEYS_BEFORE && replaces) {
+        source->done |= only_added;
+        return;
+    }
+    message->precommit = *precommit; /* borrowed */
+    message->precommit.replace = replaces;
+    if (replaces)
+        message->required_version = 0;
+    else
+        message->precommit_use = use;
+    source->done = precommit->rowset_count == 0;
+}
+
 int tablet_source_open(struct tablet_source *source, const struct table_reader_context *context,
                        const struct table_read *read, const struct read_point_tablet *tablet,
                        const uint32_t *columns, uint32_t column_count,
@@ -97,6 +122,8 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
         message->hidden = read->point->hidden;
         message->only_load = read->only_load;
     }
+    if (tablet_precommit_is_set(&tablet->precommit))
+        add_precommit(source, read->precommit_use);
     if (read->condition != NULL)
         message->condition = *read->condition;
     buf_append(&message->from, read->from.data, read->from.len);

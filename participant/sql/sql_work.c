@@ -2,10 +2,12 @@
 /* Blocking forms of reads and loads. The loop outlives the workers, so every wait ends. */
 #include "participant/sql/sql_work.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/failpoint.h"
 #include "common/base/fair_share.h"
 #include "common/catalog/declared_type.h"
 #include "sql/select/result_encoder.h"
@@ -25,6 +27,12 @@ bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_stateme
     if (!sql_statement_parse(ctx, text, statement))
         return false;
     TG_CHECK(statement->kind < sizeof needs / sizeof needs[0]);
+    for (uint32_t i = 0; i < statement->table_count; i++)
+        if (statement->tables[i].label != NULL && statement->kind != SQL_SELECT)
+            return sql_fail(ctx, TG_UNSUPPORTED,
+                            "only a SELECT can use FOR TRANSACTION, because the rows may never "
+                            "commit; commit transaction '%s' first",
+                            statement->tables[i].label);
     if (statement->kind == SQL_INSERT)
         ctx->err =
             guard_check(work->node->guard, ctx->session->user, PRIV_LOAD,
@@ -233,21 +241,48 @@ static size_t text_bytes(const struct sql_node *node)
     return bytes;
 }
 
-/* As in MySQL, a write reads the latest rows at any isolation level. */
-static uint64_t snapshot_of(const struct sql_work *work)
+/* What "now" means for a table. The zero value is the latest version. */
+struct moment {
+    uint64_t time_us; /* if not 0, it stands for the latest version */
+    txn_id txn;       /* if not 0, the precommitted transaction that the table's label has meant */
+};
+
+/* As in MySQL, a write reads the latest rows at any isolation level. So does FOR TRANSACTION, because
+ * that transaction would commit on top of them. */
+static struct moment snapshot_of(const struct sql_work *work, const struct sql_table_name *name)
 {
-    return work->txn == NULL ? work->snapshot_us : 0;
+    return (struct moment){.time_us =
+                               work->txn == NULL && name->label == NULL ? work->snapshot_us : 0};
 }
 
-/* With `where`, the table may lack the partitions in which no row matches. Unless it is 0, time_us
- * stands for the latest version. */
+/* Returns the precommitted transaction that the table is read with: that of its FOR TRANSACTION, or else
+ * that of the session. */
+static struct read_precommit precommit_of(const struct sql_session *session,
+                                          const struct sql_table_name *name, struct moment moment)
+{
+    const bool is_own = name->label != NULL;
+    struct read_precommit precommit = {0};
+
+    if (!is_own && (!sql_session_reads_precommit(session) || name->bound.at != READ_LATEST))
+        return precommit;
+    precommit.txn = moment.txn != 0 || is_own ? moment.txn : session->precommit_txn;
+    precommit.allows_other_table = !is_own;
+    snprintf(precommit.label, sizeof precommit.label, "%s",
+             is_own ? name->label : session->precommit_label);
+    memcpy(precommit.db, is_own ? name->db : session->db, sizeof precommit.db);
+    memcpy(precommit.user, session->user, sizeof precommit.user);
+    return precommit;
+}
+
+/* With `where`, the table may lack the partitions in which no row matches. */
 static bool open_table(struct sql_work *work, const struct sql_table_name *name,
-                       const struct sql_node *where, uint64_t time_us, struct sql_table *table,
+                       const struct sql_node *where, struct moment moment, struct sql_table *table,
                        struct sql_source_table *description)
 {
     struct read_request request = {.kind = READ_SCAN, .bound = name->bound};
     const struct schema *schema = &table->pinned.point.schema;
     const struct sql_session *session = work->ctx.session;
+    const uint64_t time_us = moment.time_us;
 
     *table = (struct sql_table){.work = work};
     memcpy(table->db, name->db, sizeof table->db);
@@ -256,6 +291,7 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
     memcpy(request.table, name->table, sizeof request.table);
     if (where != NULL && text_bytes(where) <= QUERY_TEXT_MAX) /* the loop may examine it */
         request.where.root = where;
+    request.precommit = precommit_of(session, name, moment);
     request.checks_versions = !name->is_planned;
     request.now_us = work->ctx.env.now_us;
     if (session->time_zone[0] != '\0')
@@ -297,7 +333,7 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
 bool sql_table_open(struct sql_work *work, const struct sql_table_name *name,
                     struct sql_table *table, struct sql_source_table *description)
 {
-    return open_table(work, name, NULL, snapshot_of(work), table, description);
+    return open_table(work, name, NULL, snapshot_of(work, name), table, description);
 }
 
 bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables, uint32_t count)
@@ -426,26 +462,37 @@ static bool is_pruned_in_zone(const struct sql_context *ctx, const struct sql_ta
            strcmp(table_zones_for_requests(&table->pinned.point.zones), ctx->zone.name) == 0;
 }
 
+/* Whether the table is read as of the present, and not as of a version, a time or the session's snapshot. */
+static bool is_read_now(const struct sql_work *work, const struct sql_table_name *name)
+{
+    return name->view == NULL && name->bound.at == READ_LATEST &&
+           snapshot_of(work, name).time_us == 0;
+}
+
 /* The tables were resolved one after another, so a commit may be in only some of them. This fails
  * if, right after its instant, a version expires or a name gets another table. */
 static void reopen_at_one_instant(struct sql_work *work, const struct sql_statement *statement,
                                   struct sql_table *tables, struct sql_source_table *descriptions)
 {
     struct sql_context *ctx = &work->ctx;
+
+    FAILPOINT("sql.before_one_instant");
     const uint64_t time_us = sql_work_close_time(work);
 
     for (uint32_t i = 0; i < statement->table_count && ctx->err == 0; i++) {
         struct sql_tree tree = {0};
         struct sql_builder builder = {.tree = &tree};
 
-        if (!sql_name_is_latest_table(&statement->tables[i]))
+        if (!is_read_now(work, &statement->tables[i]))
             continue;
+        /* A label may pass to another transaction, whose rows must not mix with those of the first. */
+        const struct moment moment = {.time_us = time_us, .txn = tables[i].pinned.point.txn};
         const struct sql_node *where =
             tables[i].pinned.point.ranges.is_set && is_pruned_in_zone(ctx, &tables[i])
                 ? sql_table_condition(&builder, statement, i)
                 : NULL;
         sql_table_close(&tables[i]);
-        open_table(work, &statement->tables[i], where, time_us, &tables[i], &descriptions[i]);
+        open_table(work, &statement->tables[i], where, moment, &tables[i], &descriptions[i]);
         open_times(&tables[i]);
         sql_tree_close(&tree);
     }
@@ -469,7 +516,7 @@ bool sql_tables_pin(struct sql_work *work, struct sql_statement *statement,
             tables[i] = (struct sql_table){0};
             continue;
         }
-        open_table(work, name, sql_table_condition(&builder, statement, i), snapshot_of(work),
+        open_table(work, name, sql_table_condition(&builder, statement, i), snapshot_of(work, name),
                    &tables[i], &descriptions[i]);
         sql_tree_close(&tree);
         if (!was_ok || ctx->err != TG_NOT_FOUND)
@@ -482,7 +529,7 @@ bool sql_tables_pin(struct sql_work *work, struct sql_statement *statement,
     sql_work_choose_zone(work, tables, statement->table_count);
     /* A view that was expanded later may read other partitions, as may a converted TIMESTAMP. */
     for (uint32_t i = 0; i < statement->table_count && work->ctx.err == 0; i++) {
-        latest_count += sql_name_is_latest_table(&statement->tables[i]);
+        latest_count += is_read_now(work, &statement->tables[i]);
         precedes_view |= latest_count > 0 && i < last_view;
         open_times(&tables[i]);
         if (!tables[i].pinned.point.ranges.is_set ||
@@ -493,8 +540,7 @@ bool sql_tables_pin(struct sql_work *work, struct sql_statement *statement,
         sql_table_open(work, &statement->tables[i], &tables[i], &descriptions[i]);
         open_times(&tables[i]);
     }
-    if ((latest_count > 1 || precedes_view) && snapshot_of(work) == 0 && !ctx->session->describes &&
-        ctx->err == 0)
+    if ((latest_count > 1 || precedes_view) && !ctx->session->describes && ctx->err == 0)
         reopen_at_one_instant(work, statement, tables, descriptions);
     for (uint32_t i = 0; i < statement->table_count && work->views_us != 0; i++)
         if (statement->tables[i].view != NULL && (ctx->err == 0 || ctx->err == TG_INVALID))

@@ -70,10 +70,10 @@ bool sql_table_open(struct sql_work *work, const struct sql_table_name *name,
                     struct sql_table *table, struct sql_source_table *description);
 /* Gives a statement without a zone that of its open tables, or the cluster's if theirs differ. */
 bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables, uint32_t count);
-/* Whether it is neither an expanded view nor a past version. */
+/* Whether it is neither an expanded view, a past version nor a table with FOR TRANSACTION. */
 static inline bool sql_name_is_latest_table(const struct sql_table_name *name)
 {
-    return name->view == NULL && name->bound.at == READ_LATEST;
+    return name->view == NULL && name->bound.at == READ_LATEST && name->label == NULL;
 }
 /* A condition that all rows match that the statement reads from a table, or NULL. */
 const struct sql_node *sql_table_condition(struct sql_builder *b,

@@ -141,13 +141,37 @@ static void refuse_locks(struct parser *p)
             "use a SERIALIZABLE transaction, and repeat it after error 1213");
 }
 
-static void parse_as_of(struct parser *p, struct read_bound *bound)
+/* After FOR TRANSACTION. Returns the label, or NULL after an error. */
+static const char *parse_transaction(struct parser *p)
 {
+    char label[LABEL_BYTES] = "";
+
+    if (p->in_view)
+        sql_lexer_fail_at(p->lexer, TG_UNSUPPORTED,
+                          "a view cannot read a precommitted transaction; use FOR TRANSACTION in "
+                          "a SELECT of the table");
+    if (p->lexer->token.kind == SQL_STRING)
+        p->lexer->token.kind = SQL_QUOTED_NAME;
+    else
+        sql_lexer_fail(p->lexer, "a label in quotes");
+    sql_lexer_name(p->lexer, "a label", label, sizeof label);
+    return p->lexer->err == 0 ? keep(p, label) : NULL;
+}
+
+/* After the FOR that follows a table. */
+static void parse_as_of(struct parser *p, struct sql_table_name *name)
+{
+    struct read_bound *bound = &name->bound;
+
     refuse_locks(p);
+    if (take(p, "TRANSACTION")) {
+        name->label = parse_transaction(p);
+        return;
+    }
     const bool is_time = take(p, "TIME");
 
     if (!is_time && !take(p, "VERSION"))
-        sql_lexer_fail(p->lexer, "VERSION or TIME");
+        sql_lexer_fail(p->lexer, "VERSION, TIME or TRANSACTION");
     expect(p, "AS");
     expect(p, "OF");
     if (is_time) {
@@ -180,6 +204,11 @@ const char *parse_partitions(struct parser *p)
     return kept;
 }
 
+static bool same_label(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
 static uint32_t add_table(struct parser *p, const struct sql_table_name *name)
 {
     struct sql_statement *s = p->statement;
@@ -189,7 +218,8 @@ static uint32_t add_table(struct parser *p, const struct sql_table_name *name)
 
         if (strcmp(t->db, name->db) == 0 && strcmp(t->table, name->table) == 0 &&
             t->bound.at == name->bound.at && t->bound.value == name->bound.value &&
-            strcmp(t->bound.savepoint, name->bound.savepoint) == 0)
+            strcmp(t->bound.savepoint, name->bound.savepoint) == 0 &&
+            same_label(t->label, name->label))
             return i;
     }
     if (s->table_count == SQL_TABLES_MAX) {
@@ -230,7 +260,7 @@ void parse_table(struct parser *p, struct sql_select *select)
         sql_lexer_fail_at(p->lexer, TG_UNSUPPORTED, "a subquery cannot be changed; name a table");
     select->db_text = parse_table_name(p, &name);
     if (p->in_query && !read_bound_take_suffix(name.table, &name.bound) && take(p, "FOR"))
-        parse_as_of(p, &name.bound);
+        parse_as_of(p, &name);
     if (take(p, "PARTITION") || take(p, "PARTITIONS"))
         select->partitions = parse_partitions(p);
     if (p->in_query && take(p, "TABLET"))
@@ -238,8 +268,8 @@ void parse_table(struct parser *p, struct sql_select *select)
     if (!p->in_query && take(p, "WITH") && expect(p, "LABEL"))
         sql_lexer_name(p->lexer, "a label", p->statement->label, LABEL_BYTES);
     parse_table_alias(p);
-    if (p->in_query && name.bound.at == READ_LATEST && take(p, "FOR")) {
-        parse_as_of(p, &name.bound);
+    if (p->in_query && name.bound.at == READ_LATEST && name.label == NULL && take(p, "FOR")) {
+        parse_as_of(p, &name);
         parse_table_alias(p);
     }
     select->table = add_table(p, &name);

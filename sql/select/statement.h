@@ -71,8 +71,9 @@ struct sql_table_name {
     char db[NAME_BYTES];
     char table[NAME_BYTES];
     struct read_bound bound;
-    bool is_planned;  /* the bound comes from a connector's plan, which identifies the table */
-    bool may_be_view; /* it is read by a query, and not written */
+    const char *label; /* FOR TRANSACTION; NULL without it */
+    bool is_planned;   /* the bound comes from a connector's plan, which identifies the table */
+    bool may_be_view;  /* it is read by a query, and not written */
     /* These two are set by sql_expand_view(). */
     const struct sql_select *view;
     const struct sql_table_name *read_by; /* the view that added it to the statement */

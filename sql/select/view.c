@@ -53,6 +53,11 @@ static void replace_tables_by_views(struct parser *p)
                 p->ctx, TG_UNSUPPORTED,
                 "view %s.%s cannot be read with AS OF, PARTITION or TABLET; read its table instead",
                 name->db, name->table);
+        if (name->label != NULL)
+            sql_fail(p->ctx, TG_UNSUPPORTED,
+                     "view %s.%s cannot be read with FOR TRANSACTION; read its table instead, or "
+                     "send the SELECT over HTTP with the parameter label",
+                     name->db, name->table);
         if (!add_input(p, s, name->view))
             return;
         s->source = SQL_FROM_SUBQUERY;

@@ -255,6 +255,7 @@ def test_commit_of_lost_rows_fails(cluster):
     c.wait_repaired()
     c.wait_probes()
 
+    assert "of table t is lost" in first.get(f"/api/d/t/_scan?txn_id={txn}").text()
     response = c.end_txn(txn, "commit")
     assert response["status"] != "Success"
     assert "of table t is lost" in response["msg"]

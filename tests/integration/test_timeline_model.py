@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Applies every timeline action to a partitioned table in random order, while nodes are killed, and
 compares each kind of read with a model. Transactions, feeds, a load job and an export stay open
-meanwhile. docs/internals/reliability.md lists the properties."""
+meanwhile, and the precommitted ones are read too. docs/internals/reliability.md lists the properties."""
 
 import contextlib
 import dataclasses
@@ -63,6 +63,16 @@ def bag(rows, columns):
 
 def live(images):
     return [row for row in images.values() if row["_op"] != "delete"]
+
+
+def check_difference(before, changes, after, columns, context):
+    """Checks that the changes, which have old images, turn one list of rows into the other."""
+    rows = bag(before, columns)
+    for change in changes:
+        (row,) = bag([change], columns)
+        rows[row] += -1 if change["_op"] in ("delete", "update_before") else 1
+        assert rows[row] >= 0, (context, change)
+    assert +rows == bag(after, columns), context
 
 
 @dataclasses.dataclass
@@ -130,6 +140,7 @@ class Model:
         self.horizon = 0
         self.saved = set()
         self.instants = []
+        self.pending = []  # the precommitted loads
         self.table_feed, self.database_feed = Consumer(self, "t"), Consumer(self, None)
 
     @property
@@ -230,12 +241,8 @@ class Model:
     def check_replay(self, a, b, changes):
         revives = any(version.revives for version in self.versions[a + 1 : b + 1])
         columns = self.versions[0 if revives else b].columns
-        rows = bag(live(self.versions[a].images), columns)
-        for change in changes:
-            (row,) = bag([change], columns)
-            rows[row] += -1 if change["_op"] in ("delete", "update_before") else 1
-            assert rows[row] >= 0, (a, b, change)
-        assert +rows == bag(live(self.versions[b].images), columns), (a, b)
+        before, after = (live(self.versions[number].images) for number in (a, b))
+        check_difference(before, changes, after, columns, (a, b))
 
     def check_changes(self, a, b):
         self.check_replay(a, b, self.read("_changes", mode="net", before="true", after=a, until=b))
@@ -254,6 +261,35 @@ class Model:
             elif all(version.logged for version in span[1:]):
                 replayed, columns = live(self.replay(a, whole)), span[-1].columns
                 assert bag(replayed, columns) == bag(live(span[-1].images), columns), (a, b)
+
+    def check_precommitted(self, load):
+        """Returns whether the load can be read, which must be whether it can commit."""
+        txn, latest = {"label": load.label}, self.versions[-1]
+        response = self.call("_scan", expect=[200, 409] if load.may_fail else [200], **txn)
+        if response.status != 200:
+            assert "cannot commit now" in response.text()
+            return False
+        assert int(response.headers["x-tidegate-base-version"]) == self.latest
+        rows = live(self.replay(-1, load.changes))
+
+        def compare(found, selects=None):
+            assert all(tuple(row) == latest.columns for row in found)
+            assert bag(found, latest.columns) == bag(filter(selects, rows), latest.columns), load
+
+        compare([json.loads(line) for line in response.body.splitlines()])
+        p, k = self.random.randrange(3), self.random.randrange(4)
+        found = self.read("_scan", where=f"p >= {p} AND n > 4", order="key", **txn)
+        compare(found, lambda row: row["p"] >= p and (row["n"] or 0) > 4)
+        compare(self.read("_get", key=[p, k], **txn), lambda row: (row["p"], row["k"]) == (p, k))
+        changes = self.read("_changes", mode="net", before="true", **txn)
+        check_difference(live(latest.images), changes, rows, latest.columns, load)
+        counts = ", ".join(
+            f"(SELECT count(*) FROM d.{table} FOR TRANSACTION '{load.label}')"
+            for table in ("t", "receipts")
+        )
+        found = tide.wait_until("the SELECT succeeds", lambda: self.c.sql(f"SELECT {counts}"))
+        assert found["data"] == [[len(rows), latest.receipts + load.receipts]], load
+        return True
 
     def check_timeline(self):
         """Completed instants never change, whether they are in memory or archived."""
@@ -276,6 +312,8 @@ class Model:
         if self.random.random() < 0.3:  # otherwise the consumers fall behind
             self.check_feeds()
         self.check_timeline()
+        if self.pending:
+            self.check_precommitted(self.random.choice(self.pending))
         self.check_version(self.latest)
         self.check_version(self.random.randint(0, self.latest))
         self.check_changes(self.random.choice(self.readable()), self.latest)
@@ -288,7 +326,6 @@ class History(Model):
         """Without a Kafka `broker`, there is no load job."""
         super().__init__(c, kind, random)
         self.names = (f"x{i}" for i in itertools.count())
-        self.pending = []
         self.outcomes = {}
         c.sql("CREATE DATABASE d")
         c.create_table("receipts", "k INT")
@@ -396,15 +433,20 @@ class History(Model):
         if not self.pending:
             self.precommit()
         load = self.pending.pop(self.random.randrange(len(self.pending)))
+        was_readable = self.check_precommitted(load)
         response = self.control("commit", load.label)
+        assert (response["status"] == "Success") == was_readable, response
         if response["status"] != "Success":
             assert load.may_fail, response
             self.control("abort", load.label)
+        self.call("_scan", expect=[404, 409], label=load.label)
         self.record(load)
 
     def abort(self):
         self.precommit()
+        self.check_precommitted(self.pending[-1])
         assert self.control("abort", self.pending[-1].label)["status"] == "Success"
+        self.call("_scan", expect=[404, 409], label=self.pending[-1].label)
         self.outcomes[self.pending.pop().label] = "ABORTED"
 
     # ---- statements ----
@@ -619,13 +661,17 @@ class History(Model):
     def kill_minority(self):
         self.random.choice([self.compact, self.cluster, self.index])()
         self.c.wait_repaired()
+        self.precommit()
         with self.killed([self.c.leader(), self.random.choice(self.c.participants)]):
+            self.check_precommitted(self.pending[-1])
             self.load()
+            self.precommit()  # the participant will lack its rows
             self.random.choice([self.overwrite, self.restore, self.alter, self.remove])()
             self.random.choice([self.update, self.delete])()
             self.check()
 
     def kill_all(self):
+        self.precommit()
         self.compact()
         with self.killed(self.c.nodes()):
             pass
@@ -634,10 +680,12 @@ class History(Model):
         while self.pending:
             self.commit()
         self.c.wait_healthy()
+        self.precommit()
         node = self.random.choice(self.c.participants)
         node.kill()
         node.wipe()
         self.c.tool("restart", node.name, "--rejoin")
+        self.check_precommitted(self.pending[-1])
         self.c.wait_healthy()
 
     # ---- a run ----

@@ -40,8 +40,10 @@ HOLD_POINTS = [
     "clone.before_read",
     "compact.before_flush",
     "gc.tablet_extents_deleted",
+    "read.inputs_opened",
     "read.state_taken",
     "scrub.before_verify",
+    "sql.before_one_instant",
 ]
 # Actions that may only delay or fail a request: (name, action, node).
 NONFATAL = [

@@ -373,7 +373,7 @@ static bool mark_replacement(struct msg_read_point_reply *reply, version_t versi
 }
 
 static int fill_partition(const struct table *table, const struct partition *partition,
-                          bool with_changes, struct msg_read_point_reply *reply)
+                          bool with_changes, bool needs_tablets, struct msg_read_point_reply *reply)
 {
     if (with_changes ? partition->dropped != 0 && partition->dropped <= reply->after
                      : partition_is_dropped_at(partition, reply->version))
@@ -401,7 +401,8 @@ static int fill_partition(const struct table *table, const struct partition *par
     /* Tablets are most of the response, and a feed usually needs those of few partitions. */
     bool is_unchanged = with_changes && !reply->revives_column && partition->dropped == 0 &&
                         MAX(partition->written, partition->changed) <= reply->after;
-    if (table->partitions.kind != PARTITION_NONE && (partition->written == 0 || is_unchanged))
+    if (table->partitions.kind != PARTITION_NONE && !needs_tablets &&
+        (partition->written == 0 || is_unchanged))
         copy->bucket_count = 0;
     for (uint32_t i = 0; i < copy->bucket_count; i++)
         fill_tablet(table->tablets[partition->first_tablet + i], reply->version,
@@ -455,7 +456,7 @@ static void find_partition_range(const struct read_keys *keys,
 }
 
 static int fill_partitions(const struct table *table, const struct msg_read_point *message,
-                           struct msg_read_point_reply *reply)
+                           const bool *written, struct msg_read_point_reply *reply)
 {
     struct buf low = BUF_INIT, high = BUF_INIT, chosen = BUF_INIT;
     const struct read_ranges *ranges = &reply->ranges;
@@ -483,7 +484,7 @@ static int fill_partitions(const struct table *table, const struct msg_read_poin
     const uint32_t *indexes = (const void *)chosen.data;
     for (size_t i = 0; err == 0 && i < chosen.len / sizeof *indexes; i++)
         err = fill_partition(table, &table->partitions.list[indexes[i]], message->with_changes,
-                             reply);
+                             written != NULL && written[indexes[i]], reply);
     buf_close(&low);
     buf_close(&high);
     buf_close(&chosen);
@@ -491,7 +492,7 @@ static int fill_partitions(const struct table *table, const struct msg_read_poin
 }
 
 static int fill_table(const struct table *table, const struct msg_read_point *message,
-                      struct msg_read_point_reply *reply)
+                      const bool *written, struct msg_read_point_reply *reply)
 {
     reply->table = table->id;
     reply->distribution = tg_must_calloc(table->distribution_count, sizeof(uint32_t));
@@ -508,7 +509,7 @@ static int fill_table(const struct table *table, const struct msg_read_point *me
     table_map_columns(table, &reply->schema, reply->distribution, reply->distribution_count);
     table_map_columns(table, &reply->schema, reply->partitions.columns,
                       reply->partitions.column_count);
-    return fill_partitions(table, message, reply);
+    return fill_partitions(table, message, written, reply);
 }
 
 static int find_table(const struct state *state, const struct msg_read_point *message,
@@ -568,9 +569,9 @@ static void describe_name(const struct state *state, struct time_lookup *times,
         reply->named_us = table_name_reused_us(state, table);
 }
 
-int catalog_read_point(const struct state *state, struct time_lookup *times,
-                       const struct msg_read_point *message, uint64_t now_us,
-                       struct msg_read_point_reply *reply, struct tg_errmsg *msg)
+int catalog_read_base(const struct state *state, struct time_lookup *times,
+                      const struct msg_read_point *message, uint64_t now_us, const bool *written,
+                      struct msg_read_point_reply *reply, struct tg_errmsg *msg)
 {
     struct table *table = NULL;
     int err = find_table(state, message, &table, msg);
@@ -605,7 +606,7 @@ int catalog_read_point(const struct state *state, struct time_lookup *times,
     err = table_schema_between(table, message->with_changes ? reply->after : reply->version,
                                reply->version, &reply->schema, msg);
     if (err == 0)
-        err = fill_table(table, message, reply);
+        err = fill_table(table, message, written, reply);
     /* The rows of a version depend on its time only through a TTL. */
     times->is_optional =
         times->missed == NULL && !message->with_changes && reply->schema.ttl.seconds == 0;
@@ -618,6 +619,13 @@ int catalog_read_point(const struct state *state, struct time_lookup *times,
     if (reply->ttl_us != 0)
         reply->ttl_us = clock_spans_ttl_time(&state->clock_spans, reply->ttl_us);
     return err != TG_NOMEM ? err : tg_fail(msg, err, "%s", tg_strerror(err));
+}
+
+int catalog_read_point(const struct state *state, struct time_lookup *times,
+                       const struct msg_read_point *message, uint64_t now_us,
+                       struct msg_read_point_reply *reply, struct tg_errmsg *msg)
+{
+    return catalog_read_base(state, times, message, now_us, NULL, reply, msg);
 }
 
 int catalog_read_outline(const struct state *state, struct time_lookup *times,

@@ -15,6 +15,12 @@
 int catalog_read_point(const struct state *state, struct time_lookup *times,
                        const struct msg_read_point *message, uint64_t now_us,
                        struct msg_read_point_reply *reply, struct tg_errmsg *msg);
+/* Like catalog_read_point, for the version under a precommitted transaction. A point omits the tablets
+ * of a partition with nothing to read; this one lists them for each partition i with written[i].
+ * `written` may be NULL. */
+int catalog_read_base(const struct state *state, struct time_lookup *times,
+                      const struct msg_read_point *message, uint64_t now_us, const bool *written,
+                      struct msg_read_point_reply *reply, struct tg_errmsg *msg);
 /* Whether the point lists only the partitions that may hold the message's keys or ranges. */
 bool read_point_is_pruned(const struct table *table, const struct msg_read_point *message);
 /* Like catalog_read_point for a pruned point of `table`, but lists no partition. If the bound does

@@ -192,6 +192,22 @@ static void on_done(void *data, const struct sql_outcome *outcome)
         end_result(s, time_ms);
 }
 
+/* Reads the parameters that name a precommitted transaction. Errors are left in request->query. */
+static void parse_precommit(struct api_request *request, struct sql_session *session)
+{
+    struct http_query *query = &request->query;
+
+    session->precommit_txn = http_query_uint(query, "txn_id", 1, UINT64_MAX, 0);
+    if (!http_query_text(query, "label", session->precommit_label, sizeof session->precommit_label))
+        return;
+    if (session->precommit_label[0] == '\0')
+        http_query_fail(query, "parameter label must not be empty");
+    else if (session->precommit_txn != 0)
+        http_query_fail(query, "txn_id and label are mutually exclusive");
+    else if (request->db[0] == '\0')
+        http_query_fail(query, "parameter label needs its database in the URL; or give txn_id");
+}
+
 static void start(struct http_statement *s)
 {
     struct api_request *request = s->request;
@@ -213,6 +229,7 @@ static void start(struct http_statement *s)
     http_query_text(&request->query, "timezone", session->time_zone, sizeof session->time_zone);
     if (session->time_zone[0] == ' ')
         session->time_zone[0] = '+'; /* it was not escaped in the URL */
+    parse_precommit(request, session);
     variables_set_cluster_zone(session, sql_cluster_zone(request->frontend));
     if (api_request_check_params(request) &&
         api_request_copy_name(request, session->db, sizeof session->db, request->db))

@@ -17,6 +17,7 @@
 #include "common/catalog/row_ttl.h"
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_sql.h"
+#include "coordinator/machine/apply/txn_read_point.h"
 #include "coordinator/machine/state/database_point.h"
 #include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/serve/rpc/dispatch_request.h"
@@ -261,6 +262,23 @@ static void resolve(struct dispatch_request *request)
         reply_when_bound(request, &found);
 }
 
+/* The point is for one user and one moment, so it is neither kept nor leased. */
+static void resolve_precommit(struct dispatch_request *request)
+{
+    struct time_lookup times = {.cache = request->dispatch->times.cache};
+    struct unpublished found = {0};
+    struct tg_errmsg msg = {0};
+
+    msg_read_point_reply_init(request->reply);
+    int err = txn_read_point(request->state, &times, request->message, current_time(request),
+                             request->reply, &msg);
+    if (!is_resolved(request, &times, err, &msg, resolve_precommit))
+        return;
+    add_point(request->state, request->reply, &found);
+    fill_nodes(request->state, request->reply);
+    reply_when_bound(request, &found);
+}
+
 static void resolve_database(struct dispatch_request *request)
 {
     struct msg_read_database_reply *reply = request->reply;
@@ -352,6 +370,7 @@ static void handle(struct dispatch_request *request, void (*then)(struct dispatc
     const struct msg_read_point *message = request->message;
     const bool awaits_clock = awaits_clock_change(request);
     bool needs_barrier = awaits_clock || message->read_epoch > request->state->read_epoch ||
+                         read_precommit_is_set(&message->precommit) ||
                          (!message->local && !reads_history(request->state, message));
     uint64_t closes_us = latest_time(message);
 
@@ -389,6 +408,8 @@ void handle_read_point(struct dispatch_request *request)
 
     if (table != NULL && read_point_is_pruned(table, message))
         send_outline(request, table);
+    else if (read_precommit_is_set(&message->precommit))
+        handle(request, resolve_precommit);
     else
         handle(request, resolve);
 }

@@ -18,7 +18,8 @@ bool sql_is_local(struct sql_context *ctx, const struct sql_statement *statement
 
     for (uint32_t i = 0; i < statement->table_count; i++) {
         local += statement_is_information_schema(statement->tables[i].db);
-        has_clause |= statement->tables[i].bound.at != READ_LATEST;
+        has_clause |=
+            statement->tables[i].bound.at != READ_LATEST || statement->tables[i].label != NULL;
     }
     for (const struct sql_select *s = statement->newest_select; s != NULL; s = s->older)
         has_clause |= s->partitions != NULL || s->tablets != NULL;

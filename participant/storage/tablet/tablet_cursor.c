@@ -16,6 +16,7 @@
 #include "participant/storage/rowset/merge_cursor.h"
 #include "participant/storage/store/rowset_reader.h"
 #include "participant/storage/tablet/changelog.h"
+#include "participant/storage/tablet/precommit_inputs.h"
 #include "participant/storage/tablet/run_changes.h"
 
 enum { CHANGES_PHASE_ROWSETS = 256, PACKED_TAIL_MAX = 16 * 1024 /* versions */ };
@@ -529,6 +530,49 @@ static int choose_written(struct tablet_cursor *c, struct tg_errmsg *msg)
     return all ? choose_inputs(c, msg) : 0;
 }
 
+/* Appends the precommitted rowsets to the inputs, in the phase that they would have after their commit. */
+static int add_precommit(struct tablet_cursor *c, struct tg_errmsg *msg)
+{
+    const struct msg_read_tablet *r = &c->request;
+    const struct merge_options keys = {
+        .schema = &r->schema, .merge = true, .from = buf_slice(&r->from), .to = buf_slice(&r->to)};
+    const bool is_ordered = r->in_key_order || r->schema.key_model != KEY_DUPLICATE;
+    struct buf inputs = BUF_INIT;
+    bool is_bulk;
+    int err = precommit_inputs_list(c->store, r, &inputs, &is_bulk, msg);
+
+    merge_cursor_close(c->written);
+    c->written = NULL;
+    if (err == 0 && r->precommit_use != PRECOMMIT_KEYS_BEFORE)
+        buf_append(is_bulk && !is_ordered ? &c->sequential : &c->merged, inputs.data, inputs.len);
+    if (err == 0 && r->precommit_use != PRECOMMIT_ALL_ROWS)
+        err = merge_cursor_open(c->store, r->tablet, (const void *)inputs.data,
+                                r->precommit.rowset_count, &keys, slice_of(NULL, 0), &c->written,
+                                msg);
+    buf_close(&inputs);
+    return err;
+}
+
+/* Chooses the inputs of a read of a precommitted transaction. */
+static int choose_precommit(struct tablet_cursor *c, struct tg_errmsg *msg)
+{
+    const struct msg_read_tablet *r = &c->request;
+
+    if (r->mode != READ_TABLET_ROWS || r->written_until != 0 || r->only_load != 0 ||
+        r->version == UINT64_MAX)
+        return tg_fail(msg, TG_INVALID, "invalid request for the precommitted rows of tablet %lu",
+                       r->tablet);
+    const int err = r->precommit.replace ? 0 : choose_inputs(c, msg);
+    return err != 0 ? err : add_precommit(c, msg);
+}
+
+static int choose(struct tablet_cursor *c, struct tg_errmsg *msg)
+{
+    if (tablet_precommit_is_set(&c->request.precommit))
+        return choose_precommit(c, msg);
+    return c->request.written_until != 0 ? choose_written(c, msg) : choose_inputs(c, msg);
+}
+
 /* Starts or restarts the read at its position. */
 static int start(struct tablet_cursor *c, struct tg_errmsg *msg)
 {
@@ -536,7 +580,7 @@ static int start(struct tablet_cursor *c, struct tg_errmsg *msg)
 
     buf_clear(&c->sequential);
     buf_clear(&c->merged);
-    int err = c->request.written_until != 0 ? choose_written(c, msg) : choose_inputs(c, msg);
+    int err = choose(c, msg);
     if (err != 0)
         return err;
     if (c->sequential.err != 0 || c->merged.err != 0 || c->request.position.err != 0 ||
@@ -552,8 +596,8 @@ static int start(struct tablet_cursor *c, struct tg_errmsg *msg)
         position, msg);
 }
 
-/* Returns `err`, unless the data is missing because the replica was dropped. The read then fails as it
- * would have if it had begun later. */
+/* Returns `err`, unless the data is missing because the replica or a precommitted rowset was dropped.
+ * The read then fails as it would have if it had begun later. */
 static int check_dropped(const struct tablet_cursor *c, int err, struct tg_errmsg *msg)
 {
     if (rowset_error_is_corruption(err) && c->state.readers != NULL &&
@@ -561,6 +605,9 @@ static int check_dropped(const struct tablet_cursor *c, int err, struct tg_errms
         return tg_fail(msg, TG_BEHIND,
                        "the replica was deleted during the read, because it has moved or its table "
                        "or partition was purged");
+    if (rowset_error_is_corruption(err) &&
+        precommit_inputs_check(c->store, &c->request, msg) == TG_STALE)
+        return TG_STALE;
     return err;
 }
 
@@ -631,6 +678,7 @@ int tablet_cursor_open_filtered(struct store *store, struct tablet_set *tablets,
         err = check_retained(c, msg);
     if (err == 0)
         err = recover(c, start(c, msg), msg);
+    FAILPOINT("read.inputs_opened");
     if (err != 0)
         tablet_cursor_close(c);
     else

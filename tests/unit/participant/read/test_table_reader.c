@@ -674,6 +674,57 @@ static void test_ordered_duplicate_scan(void **state)
     }
 }
 
+/* Reads version 1 on a node, with `rowset` as a precommitted one of the first tablet. */
+static int run_with_precommit(struct fixture *f, unsigned reader, struct publish_rowset rowset,
+                              struct taking *t, struct tg_errmsg *msg)
+{
+    uint32_t ids[] = {f->table.schema.columns[0].id, f->table.schema.columns[1].id};
+    struct msg_read_point_reply point;
+    const struct table_read read = {
+        .point = &point, .columns = ids, .column_count = 2, .in_key_order = true};
+
+    read_table_point(&f->table, 1, 0, &point);
+    point.txn = 7;
+    point.tablets[0].precommit = (struct tablet_precommit){.rowset_count = 1, .rowsets = &rowset};
+    const int err = table_reader_run(&f->nodes[reader].context, &read, take, t, msg);
+    point.tablets[0].precommit = (struct tablet_precommit){0};
+    msg_read_point_reply_close(&point);
+    return err;
+}
+
+/* The rowset of version 2 stands for a precommitted one. Only the second node has it. */
+static void test_precommitted_rowset_must_match_its_digest(void **state)
+{
+    struct fixture *f = *state;
+    struct version_map map;
+    struct version_view view;
+    tablet_id tablet;
+    int32_t k = 0;
+
+    while (read_table_bucket(&f->table, k) != 0)
+        k++;
+    read_table_load(&f->table, &(struct made_row){k, "old", false}, 1, 1, 3);
+    read_table_load(&f->table, &(struct made_row){k, "new", false}, 1, 1, 2);
+    assert_int_equal(tablet_set_list(f->nodes[1].tablets, 0, &tablet, 1), 1);
+    tablet_set_snapshot(f->nodes[1].tablets, tablet, &map);
+    assert_int_equal(version_map_between(&map, 1, 2, 2, &view), 0);
+    const struct publish_rowset right = {view.rowsets[0].rowset, view.rowsets[0].digest};
+    const struct publish_rowset wrong = {.rowset = right.rowset};
+    version_map_close(&map);
+
+    for (unsigned reader = 0; reader < 2; reader++) {
+        struct taking t = {.rows = 0};
+        struct tg_errmsg msg = {0};
+
+        assert_int_equal(run_with_precommit(f, reader, wrong, &t, &msg), TG_UNREACHABLE);
+        assert_non_null(strstr(msg.text, "no longer has the precommitted rows"));
+        assert_int_equal(run_with_precommit(f, reader, right, &t, &msg), 0);
+        assert_int_equal(t.rows, 1);
+        assert_non_null(strstr(buf_cstr(&t.text), "=new;"));
+        buf_close(&t.text);
+    }
+}
+
 #define TEST(name)           cmocka_unit_test_setup_teardown(name, setup, teardown)
 #define TEST_DUPLICATE(name) cmocka_unit_test_setup_teardown(name, setup_duplicate, teardown)
 
@@ -693,6 +744,7 @@ int main(void)
         TEST(test_all_replicas_corrupt),
         TEST(test_failover_mid_read),
         TEST(test_no_ready_replica),
+        TEST(test_precommitted_rowset_must_match_its_digest),
         TEST(test_bucket_pruning),
         TEST(test_row_limit),
         TEST(test_callback_error_and_stop),
