@@ -138,6 +138,8 @@ static const char *flag_of_other_form(const struct load_flags *f)
                  {"key", o->key != NULL},
                  {"dry-run", o->dry_run},
                  {"strict", o->strict},
+                 {"lenient", o->lenient},
+                 {"allow-rounding", o->allow_rounding},
                  {"encoding", o->survey.encoding != NULL},
                  {"first-line", f->first_line != NULL},
                  {"skip-lines", o->survey.skip_lines > 0},
@@ -214,10 +216,10 @@ static bool header_has(const struct string_list *headers, const char *name, cons
 static const char *reserved_header(const struct string_list *headers)
 {
     static const char *const reserved[] = {
-        "label",       "txn_id",     "two_phase_commit", "format",          "compress_type",
-        "compression", "columns",    "column_separator", "line_delimiter",  "row_delimiter",
-        "enclose",     "skip_lines", "skip_header",      "jsonpaths",       "json_root",
-        "timezone",    "time_zone",  "overwrite",        "max_filter_ratio"};
+        "label",       "txn_id",     "two_phase_commit", "format",           "compress_type",
+        "compression", "columns",    "column_separator", "line_delimiter",   "row_delimiter",
+        "enclose",     "skip_lines", "skip_header",      "jsonpaths",        "json_root",
+        "timezone",    "time_zone",  "overwrite",        "max_filter_ratio", "exact"};
 
     for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++) {
         int index = find_header(headers, reserved[i]);
@@ -240,7 +242,6 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
             survey->first_line = (enum first_line)i;
     survey->own_columns = f->columns != NULL;
     survey->skips_bad_rows = f->filter_ratio != NULL && strtod(f->filter_ratio, NULL) > 0;
-    f->files.allows_empty = f->files.strict && find_header(&f->headers, "strict_mode") < 0;
     f->files.is_partial = find_header(&f->headers, "unique_key_update_mode") >= 0
                               ? header_has(&f->headers, "unique_key_update_mode", "UPDATE_")
                               : header_has(&f->headers, "partial_columns", "true");
@@ -269,12 +270,15 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
         return cli_usage_error(usage, "--quote must be one character, or '' for none");
     if (reserved != NULL)
         return cli_usage_error(usage, "-H '%s' needs --raw; otherwise use its flag", reserved);
+    if (f->files.lenient && (f->files.strict || f->files.allow_rounding))
+        return cli_usage_error(usage, "--lenient excludes --strict and --allow-rounding");
     if (f->txn != NULL)
         return cli_usage_error(usage, "--txn needs --raw");
     if (f->files.create ? f->columns != NULL : f->files.key != NULL)
         return cli_usage_error(usage, "--create is required with --key, and excludes --columns");
     if (f->files.label != NULL && !txn_label_is_valid(f->files.label))
-        return cli_usage_error(usage, "--label must be 1 to 128 letters, digits, '-', '_' or ':'");
+        return cli_usage_error(usage,
+                               "--label must be 1 to 128 letters, digits, '-', '_', ':' or '+'");
     return CLI_OK;
 }
 
@@ -406,7 +410,11 @@ int cli_load(int argc, char **argv)
          "for now() and times with an offset (default: the table's or the cluster's)"},
         {"ignore-unknown", 0, CLI_BOOL, &o->survey.ignore_unknown, 0, NULL,
          "skip fields that the table lacks"},
-        {"strict", 0, CLI_BOOL, &o->strict, 0, NULL, "fail if a value would be changed"},
+        {"allow-rounding", 0, CLI_BOOL, &o->allow_rounding, 0, NULL,
+         "round fractions of numbers and seconds that do not fit"},
+        {"lenient", 0, CLI_BOOL, &o->lenient, 0, NULL,
+         "change values that do not fit, as Doris does"},
+        {"strict", 0, CLI_BOOL, &o->strict, 0, NULL, "do not read NULL, NA and n/a as NULL"},
         {"max-filter-ratio", 0, CLI_TEXT, &f.filter_ratio, 0, "0..1",
          "share of a file's rows that may be bad (default 0)"},
         {"columns", 0, CLI_TEXT, &f.columns, 0, "A,B,C=EXPR", "input fields and computed columns"},
@@ -427,7 +435,7 @@ int cli_load(int argc, char **argv)
         "tidegate load DB.TABLE FILE... [--create] [FLAGS]",
         "Loads the files ('-' for standard input) as one transaction. Detects their format,\n"
         "compression, byte order mark, separator, quoting and header, and says what it found.\n"
-        "If a file is ambiguous, it names the flag to give. It reports values that did not fit.\n"
+        "If a file is ambiguous, it names the flag to give. It fails if it would lose a value.\n"
         "Running the same command again loads nothing twice.\n\n"
         "With --raw, it streams one FILE as curl would, with Doris's defaults and any of the\n"
         "server's formats, and prints the response. Without --label, each run loads it again.",

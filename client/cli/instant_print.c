@@ -58,6 +58,7 @@ static void print_entry_line(const struct json_value *instant, const struct json
     else
         printf("  %10s  %10s", "-", "-");
     print_text("  ", instant, "label", "");
+    print_text("  \"", instant, "comment", "\"");
     if (!completed)
         print_text("  (", instant, state_key(instant), ")");
     if (json_value_bool(json_value_get(instant, "automatic")))
@@ -162,6 +163,7 @@ void instant_print_details(const struct json_value *instant, bool first)
     print_text(" (", instant, state_key(instant),
                json_value_bool(json_value_get(instant, "automatic")) ? ", automatic)\n" : ")\n");
     print_text("Label:       ", instant, "label", "\n");
+    print_text("Comment:     ", instant, "comment", "\n");
     print_text("Transaction: ", instant, "txn", "\n");
     print_text("User:        ", instant, "user", "\n");
     print_text("Requested:   ", instant, "requested", "\n");

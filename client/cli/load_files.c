@@ -16,8 +16,10 @@
 #include "client/import/upload.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/base/doris_status.h"
 #include "common/proto/txn_2pc_response.h"
 #include "common/types/time_zone.h"
+#include "formats/text/load_options.h"
 
 enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
 
@@ -103,8 +105,12 @@ static int examine(struct file_load *job, const char *path)
             err = tg_fail(msg, TG_INVALID, "it is named twice");
     if (err == 0 && found.repeated_key[0] != '\0') {
         tg_fail(msg, TG_INVALID, "an object has the key for column %s twice", found.repeated_key);
-        if (job->options->strict)
-            err = TG_INVALID;
+        if (!job->options->lenient)
+            err = tg_fail(
+                msg, TG_INVALID,
+                "an object has the key for column %s twice; correct the file, or load the first "
+                "value with --lenient",
+                found.repeated_key);
         else
             fprintf(stderr, "warning: %s: %s; its first value is loaded\n", path, msg->text);
     }
@@ -134,7 +140,7 @@ static void warn_of_unused_flags(const struct file_load *job)
                  {"encoding", given->encoding != NULL,
                   job->used_encoding ? NULL : "the first bytes of each file show another encoding"},
                  {"ignore-unknown", given->ignore_unknown && !job->has_path_field,
-                  given->own_columns      ? "--columns names the fields"
+                  given->own_columns && job->options->lenient ? "--columns names the fields"
                   : job->columns.inferred ? "the new table gets a column for every field"
                                           : NULL}};
 
@@ -247,7 +253,7 @@ static void print_label(const struct file_load *job, size_t from, size_t to, cha
              first[0] != '\0' ? first : "load",
              (uint32_t)(job->options->identity ^ job->created_us), files);
     for (char *c = label; *c != '\0'; c++)
-        if (!txn_label_is_valid((char[]){*c, '\0'}))
+        if (!txn_label_is_plain((char[]){*c, '\0'}))
             *c = '_';
 }
 
@@ -304,6 +310,15 @@ static bool on_progress(void *data, uint64_t sent)
     return !interrupted;
 }
 
+static void add_exact_headers(const struct load_files_options *options, struct buf *headers)
+{
+    if (options->lenient)
+        return;
+    cli_header(headers, "exact", options->allow_rounding ? "allow_rounding" : "true");
+    cli_header(headers, "null_markers", options->strict ? NULL : TYPE_GUESS_MARKERS);
+    cli_header(headers, "ignore_unknown_fields", options->survey.ignore_unknown ? "true" : NULL);
+}
+
 static bool send_files(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
@@ -317,9 +332,7 @@ static bool send_files(struct file_load *job)
     for (size_t i = 0; i < job->count; i++) {
         bytes += job->uploads[i].file.size;
         cli_header(&job->uploads[i].headers, "timezone", zone);
-        cli_header(&job->uploads[i].headers, "strict_mode", options->strict ? "true" : NULL);
-        cli_header(&job->uploads[i].headers, "strict_allows_empty",
-                   options->allows_empty ? "true" : NULL);
+        add_exact_headers(options, &job->uploads[i].headers);
         buf_printf(&job->uploads[i].headers,
                    "%stxn_id: %" PRIu64
                    "\r\ntwo_phase_commit: true\r\nreport_conversions: true\r\n",
@@ -346,8 +359,31 @@ static bool has_bad_rows(const struct json_value *response)
            (load.len < row.len || memmem(load.data, load.len, row.data, row.len) == NULL);
 }
 
-/* Prints what went wrong with a file. Returns whether any value was changed. */
-static bool report(const struct upload *upload, const struct json_value *response)
+static bool message_has(const struct json_value *response, const char *text)
+{
+    const struct slice message = member_text(response, "Message");
+
+    return message.len > 0 && memmem(message.data, message.len, text, strlen(text)) != NULL;
+}
+
+/* Returns what the user can do about a file that has failed, as the end of an error message. */
+static const char *remedy_for(const struct json_value *response)
+{
+    if (message_has(response, LOAD_UNKNOWN_FIELD))
+        return "; add the column with --evolve, or discard the field with --ignore-unknown";
+    if (message_has(response, LOAD_INEXACT_VALUE))
+        return "; correct the input, or fit the table to it with --evolve. To lose data instead, "
+               "use "
+               "--allow-rounding for fractions, --lenient for any value, or --max-filter-ratio to "
+               "skip bad rows";
+    /* An exact load stops at its first bad row, and gives the number of that row. */
+    if (has_bad_rows(response) || message_has(response, DORIS_DATA_QUALITY "row "))
+        return "; correct the bad rows, or skip them with --max-filter-ratio";
+    return "";
+}
+
+/* Prints what went wrong with a file. */
+static void report(const struct upload *upload, const struct json_value *response)
 {
     const struct json_value *conversions = json_value_get(response, "Conversions");
     const char *path = upload->file.path;
@@ -370,7 +406,7 @@ static bool report(const struct upload *upload, const struct json_value *respons
                 " of the rows; check the time zone of their times\n",
                 path, expired);
     if (upload->err != 0 || unlisted == 0)
-        return false;
+        return;
     for (size_t i = 0; i < json_value_count(conversions); i++) {
         const struct json_value *entry = json_value_at(conversions, i);
         uint64_t count = client_json_uint(entry, "Count");
@@ -382,7 +418,6 @@ static bool report(const struct upload *upload, const struct json_value *respons
     }
     if (unlisted > 0)
         fprintf(stderr, "warning: %s: %" PRIu64 " further values were changed\n", path, unlisted);
-    return true;
 }
 
 /* A new table holds only this load, so the server's count shows repeated keys exactly, and the client
@@ -412,7 +447,8 @@ static int run_transaction(struct file_load *job)
     const struct load_files_options *options = job->options;
     struct destination *d = &job->destination;
     uint64_t rows = 0;
-    bool changed = false, bad_rows = false;
+    const char *remedy = "";
+    bool is_unchecked = false; /* a participant has ignored the header `exact` */
 
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
@@ -423,17 +459,20 @@ static int run_transaction(struct file_load *job)
         const struct json_value *response =
             upload->response != NULL ? json_doc_root(upload->response) : NULL;
 
-        changed |= report(upload, response);
+        report(upload, response);
         rows += client_json_uint(response, "NumberLoadedRows");
-        bad_rows |= upload->err != 0 && has_bad_rows(response);
+        is_unchecked |= !options->lenient && member_text(response, "Exact").len == 0;
+        if (upload->err != 0 && remedy[0] == '\0')
+            remedy = remedy_for(response);
     }
-    if (err == 0 && (!sent || (changed && options->strict))) {
+    if (err == 0 && (!sent || is_unchecked)) {
         destination_end(d, "abort"); /* otherwise the timeout or the next run does it */
-        return tg_fail(&d->msg, TG_CANCELED, "nothing was loaded%s%s",
-                       sent       ? ", because --strict allows no changed values"
-                       : bad_rows ? "; correct the bad rows, or skip them with --max-filter-ratio"
-                                  : "",
-                       job->columns.inferred ? "; the new table remains" : "");
+        return tg_fail(
+            &d->msg, TG_CANCELED, "nothing was loaded%s%s",
+            sent ? ", because a participant of an earlier release cannot check that the values are "
+                   "stored exactly; finish the upgrade, or use --lenient"
+                 : remedy,
+            job->columns.inferred ? "; the new table remains" : "");
     }
     if (err == 0 && (err = for_file_labels(job, destination_take_label)) == 0)
         err = destination_end(d, options->two_phase ? "precommit" : "commit");

@@ -18,10 +18,11 @@ struct load_files_options {
     struct survey_options survey;
     uint64_t parallel;
     bool create, dry_run, strict, two_phase, quiet;
-    bool is_partial;   /* `headers` ask for a partial update */
-    bool overwrites;   /* for an overwrite */
-    bool may_delete;   /* they have a merge_type */
-    bool allows_empty; /* with `strict`: an empty field is NULL in a column that cannot hold it */
+    bool is_partial;     /* `headers` ask for a partial update */
+    bool overwrites;     /* for an overwrite */
+    bool may_delete;     /* they have a merge_type */
+    bool lenient;        /* values are converted as in Doris; otherwise the load is exact */
+    bool allow_rounding; /* although it is exact */
 };
 
 /* Prints the outcome and returns an exit status. */

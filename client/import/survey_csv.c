@@ -518,7 +518,9 @@ int survey_csv(struct survey *s)
     int first_line = classify_first_line(s, &format, &first, after_first);
     if (first_line < 0)
         return first_line;
-    if (first_line != FIRST_LINE_DATA && (s->skip > 0 || s->options->header_lines > 1))
+    /* The server would compare the names in a line that is to be skipped with the columns. */
+    if (first_line == FIRST_LINE_SKIP ||
+        (first_line == FIRST_LINE_NAMES && (s->skip > 0 || s->options->header_lines > 1)))
         s->skip = s->offset + after_first;
     if (!s->options->own_columns)
         err = name_fields(s, &format, &first, first_line == FIRST_LINE_NAMES);

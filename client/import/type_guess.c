@@ -223,8 +223,7 @@ static unsigned add_untyped(struct type_guess *guess, enum value_kind kind, stru
 
 static bool is_marker(struct slice text)
 {
-    return text.len == 0 || ascii_equal_nocase(text, "null") || ascii_equal_nocase(text, "n/a") ||
-           ascii_equal_nocase(text, "na");
+    return text.len == 0 || ascii_list_has(TYPE_GUESS_MARKERS, ',', text);
 }
 
 void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice text,

@@ -8,6 +8,9 @@
 
 #include "common/types/types.h"
 
+/* Texts that stand for NULL among numbers and times, in any case. */
+#define TYPE_GUESS_MARKERS "null,n/a,na"
+
 enum value_kind {
     VALUE_FIELD,   /* a CSV field, which may be of any type */
     VALUE_STRING,  /* marked as a string, so it can be a date but not a number */

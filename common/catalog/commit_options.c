@@ -7,6 +7,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/base/utf8.h"
 #include "common/catalog/partition.h"
 
 _Static_assert((int)REVERT_PARTITIONS_MAX == PARTITIONS_MAX, "a revert may list every partition");
@@ -37,12 +38,30 @@ int commit_condition_parse(const char *if_version, const char *if_unchanged_sinc
                : parse_version("if_unchanged_since", if_unchanged_since, &condition->since, msg);
 }
 
+void commit_options_set_comment(struct commit_options *commit_options, const char *text)
+{
+    char *copy = tg_must_strdup(text);
+    const size_t len = strlen(copy);
+
+    for (size_t at = 0; at < len;) {
+        const size_t n = utf8_char_len((const uint8_t *)copy + at, len - at);
+
+        if (n == 0)
+            copy[at++] = '?';
+        at += n;
+    }
+    free(commit_options->comment);
+    commit_options->comment = copy;
+}
+
 struct commit_options commit_options_copy(const struct commit_options *commit_options)
 {
     struct commit_options copy = *commit_options;
 
     if (commit_options->partitions != NULL)
         copy.partitions = tg_must_strdup(commit_options->partitions);
+    if (commit_options->comment != NULL)
+        copy.comment = tg_must_strdup(commit_options->comment);
     if (commit_options->revert.partitions != NULL)
         record_copy(revert_options_record, &commit_options->revert, &copy.revert);
     return copy;

@@ -7,7 +7,7 @@
 #include "common/codec/record.h"
 #include "common/types/ids.h"
 
-enum { OVERWRITE_PARTITIONS_BYTES_MAX = 32 * 1024 };
+enum { OVERWRITE_PARTITIONS_BYTES_MAX = 32 * 1024, COMMIT_COMMENT_MAX = 256 /* bytes */ };
 
 /* In place of a list of names, an overwrite's partitions that get rows. As in Doris. */
 #define OVERWRITE_WRITTEN_PARTITIONS "*"
@@ -47,7 +47,9 @@ RECORD_DECLARE(revert_options, REVERT_OPTIONS_FIELDS);
     /* It joins the running load of a Routine Load, whose report commits both. */                  \
     F(SINCE(3, BOOL), of_rejected)                                                                 \
     /* With `overwrite` and no `partitions`: it overwrites only the partitions that it writes. */  \
-    F(SINCE(4, BOOL), only_written)
+    F(SINCE(4, BOOL), only_written)                                                                \
+    F(SINCE(4, TEXT(COMMIT_COMMENT_MAX)),                                                          \
+      comment) /* for the timeline, or NULL; set by the leader */
 RECORD_DECLARE(commit_options, COMMIT_OPTIONS_FIELDS);
 
 static inline bool commit_condition_is_set(const struct commit_condition *condition)
@@ -65,6 +67,8 @@ static inline bool commit_options_is_plain(const struct commit_options *commit_o
 /* Parses the values of the two headers; NULL means absent. Returns 0 or TG_INVALID. */
 int commit_condition_parse(const char *if_version, const char *if_unchanged_since,
                            struct commit_condition *condition, struct tg_errmsg *msg);
+/* Replaces the comment with a copy of `text`, in which '?' stands for each byte that is not UTF-8. */
+void commit_options_set_comment(struct commit_options *commit_options, const char *text);
 /* A deep copy. Terminates the process if out of memory. */
 struct commit_options commit_options_copy(const struct commit_options *commit_options);
 

@@ -9,6 +9,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "common/catalog/exactness.h"
 #include "common/types/ids.h"
 #include "common/types/type_tree.h"
 
@@ -123,6 +124,7 @@ struct schema {
     uint32_t next_column_id;
     struct row_ttl ttl;
     uint8_t dialect; /* enum table_dialect; since feature level 3 */
+    uint8_t exact;   /* enum exactness, for every write; since feature level 4 */
     bool merge_on_write;
     bool has_sequence;  /* so tombstones never expire */
     bool keeps_added;   /* only in a load's copy: its rowsets get RULE_KEEP_ADDED */

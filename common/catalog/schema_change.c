@@ -331,6 +331,10 @@ int schema_change_apply(const struct schema_change *change, uint64_t now_us, str
     }
     if (err == 0 && change->follows_dialect)
         declared_dialect_set(schema, dialect);
+    if (change->sets_exact && schema->exact != change->exact) {
+        schema->exact = change->exact;
+        applied++;
+    }
     applied += row_ttl_is_given(&change->ttl);
     if (err == 0)
         err = row_ttl_apply(&change->ttl, schema, msg);

@@ -28,7 +28,9 @@ RECORD_DECLARE(column_change, COLUMN_CHANGE_FIELDS);
     F(SINCE(2, BOOL), has_utc_offset)                                                             \
     F(SINCE(2, INT(int32_t)), utc_offset)                                                         \
     /* The table keeps its dialect, and in MySQL's a MODIFY replaces the whole definition. */     \
-    F(SINCE(3, BOOL), follows_dialect)
+    F(SINCE(3, BOOL), follows_dialect)                                                            \
+    F(SINCE(4, BOOL), sets_exact)                                                                 \
+    F(SINCE(4, RANGE(uint8_t, 0, EXACT_FULL)), exact)
 RECORD_DECLARE(schema_change, SCHEMA_CHANGE_FIELDS);
 
 /* Applies the clauses in order to a copy of a schema that already has its new id. `now_us` is the Unix

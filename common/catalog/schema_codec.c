@@ -121,7 +121,8 @@ static bool validate_schema(void *record)
     F(ADDED(UINT(uint32_t)), ttl.seconds)                              \
     F(ADDED(INT(int32_t)), ttl.offset)                                 \
     F(SINCE(2, CHARS(NAME_BYTES)), ttl.zone)                           \
-    F(SINCE(3, RANGE(uint8_t, 0, TABLE_DIALECT_MYSQL)), dialect)
+    F(SINCE(3, RANGE(uint8_t, 0, TABLE_DIALECT_MYSQL)), dialect)       \
+    F(SINCE(4, RANGE(uint8_t, 0, EXACT_FULL)), exact)
 RECORD_DEFINE(schema, SCHEMA_FIELDS, .version = 1, .validate = validate_schema,
               .release = schema_release);
 

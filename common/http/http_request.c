@@ -155,7 +155,10 @@ int http_request_query(const struct http_request *request, const char *name, uns
         if (name_len > 0 && http_decode(slice_of(at, name_len), true, found, sizeof found) == 0 &&
             strcmp(found, name) == 0 && nth-- == 0) {
             const char *value = at + name_len + (name_len < len ? 1 : 0);
-            return http_decode(slice_of(value, (size_t)(at + len - value)), true, out, cap);
+            /* A label has no spaces, and one that was decoded with them would seem to be unused. */
+            const bool plus_is_space = strcmp(name, "label") != 0;
+            return http_decode(slice_of(value, (size_t)(at + len - value)), plus_is_space, out,
+                               cap);
         }
         at += len;
         if (*at == '&')

@@ -83,7 +83,7 @@ int http_request_read_headers(const struct http_request *request, const char *co
 /* True if a browser sent the request for a page of another origin, other than by following a link.
  * Such a request may carry the user's credentials without the user's consent. */
 bool http_request_is_cross_origin(const struct http_request *request);
-/* Decodes the nth (from 0) query parameter called name into out; '+' is a space. Returns
+/* Decodes the nth (from 0) query parameter called name into out; '+' is a space, except in `label`. Returns
  * TG_NOT_FOUND, TG_INVALID (bad escape) or TG_TOO_LARGE. */
 int http_request_query(const struct http_request *request, const char *name, unsigned nth,
                        char *out, size_t cap);

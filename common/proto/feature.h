@@ -22,6 +22,10 @@ enum feature {
     FEATURE_PRECOMMIT_REPAIR = 4,
     /* A read can include the rows of a precommitted transaction. */
     FEATURE_PRECOMMIT_READS = 4,
+    /* Participants heed the header `exact`. */
+    FEATURE_EXACT_LOADS = 4,
+    /* The label of a transaction may contain '+', and its loads may have a comment. */
+    FEATURE_RUN_LABELS = 4,
     /* Committed labels are kept beyond label_keep_s, and restores and reverts beyond the horizon. */
     FEATURE_LABEL_HISTORY = 4,
     /* A log entry that is ahead of the leader's wall clock carries a reading of that clock. */

@@ -46,21 +46,24 @@ uint64_t load_interval_percentile(const struct load_interval *interval, unsigned
     F(ADDED(LIST(RECORD(load_interval), read_count, LOAD_INTERVALS)), reads)
 MESSAGE_DECLARE(msg_load_stats_reply, MSG_LOAD_STATS_REPLY_FIELDS);
 
-/* A load that failed or filtered rows. */
-#define LOAD_ERROR_FIELDS(F)                                        \
-    F(UINT(node_id), node)                                          \
-    F(UINT(uint64_t), time_us) /* of its end; unique on the node */ \
-    F(UINT(txn_id), txn)       /* 0 if none began */                \
-    F(CHARS(NAME_BYTES), db)                                        \
-    F(CHARS(NAME_BYTES), table)                                     \
-    F(CHARS(LABEL_BYTES), label)                                    \
-    F(CHARS(NAME_BYTES), user)                                      \
-    F(CHARS(NAME_BYTES), status)                                    \
-    F(CHARS(TG_ERRMSG_MAX), message)                                \
-    F(CHARS(NAME_BYTES), error_file) /* "" if there is none */      \
-    F(UINT(uint64_t), total_rows)                                   \
-    F(UINT(uint64_t), filtered_rows)                                \
-    F(ADDED(UINT(table_id)), loaded_table) /* 0 if no transaction began */
+/* A load that failed, filtered rows or changed values. */
+#define LOAD_ERROR_FIELDS(F)                                                   \
+    F(UINT(node_id), node)                                                     \
+    F(UINT(uint64_t), time_us) /* of its end; unique on the node */            \
+    F(UINT(txn_id), txn)       /* 0 if none began */                           \
+    F(CHARS(NAME_BYTES), db)                                                   \
+    F(CHARS(NAME_BYTES), table)                                                \
+    F(CHARS(LABEL_BYTES), label)                                               \
+    F(CHARS(NAME_BYTES), user)                                                 \
+    F(CHARS(NAME_BYTES), status)                                               \
+    F(CHARS(TG_ERRMSG_MAX), message)                                           \
+    F(CHARS(NAME_BYTES), error_file) /* "" if there is none */                 \
+    F(UINT(uint64_t), total_rows)                                              \
+    F(UINT(uint64_t), filtered_rows)                                           \
+    F(ADDED(UINT(table_id)), loaded_table) /* 0 if no transaction began */     \
+    /* Both are 0 unless the load succeeded. `message` then describes them. */ \
+    F(ADDED(UINT(uint64_t)), changed_values)                                   \
+    F(ADDED(UINT(uint64_t)), unknown_fields)
 RECORD_DECLARE(load_error, LOAD_ERROR_FIELDS);
 
 /* In any order. */

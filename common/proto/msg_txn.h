@@ -50,7 +50,8 @@ enum backlog_action {
     F(ADDED(RECORD(partition_map)), create) /* AUTO partitions to add to that table first */ \
     F(ADDED(RECORD(commit_options)), commit_options)                                         \
     F(ADDED(RANGE(enum backlog_action, 0, BACKLOG_IGNORE)), on_backlog)                      \
-    F(ADDED(UINT(uint32_t)), hold_ms_max) /* how much longer a rebucketing may defer it */
+    F(ADDED(UINT(uint32_t)), hold_ms_max) /* how much longer a rebucketing may defer it */   \
+    F(ADDED(CHARS(COMMIT_COMMENT_MAX + 1)), comment)
 MESSAGE_DECLARE(msg_txn_begin, MSG_TXN_BEGIN_FIELDS);
 
 #define LOAD_PLAN_TABLET_FIELDS(F)                                                             \

@@ -22,9 +22,14 @@ bool txn_label_is_valid(const char *label)
     size_t len = strlen(label);
 
     for (size_t i = 0; i < len; i++)
-        if (!isalnum((unsigned char)label[i]) && strchr("-_:", label[i]) == NULL)
+        if (!isalnum((unsigned char)label[i]) && strchr("-_:+", label[i]) == NULL)
             return false;
     return len > 0 && len < LABEL_BYTES;
+}
+
+bool txn_label_is_plain(const char *label)
+{
+    return txn_label_is_valid(label) && strchr(label, '+') == NULL;
 }
 
 void txn_2pc_set_error(struct msg_txn_2pc_reply *reply, const char *status, const char *text)
@@ -110,7 +115,7 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
         return refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "unknown database, database=%s", db);
     if (is_begin && label[0] != '\0' && !txn_label_is_valid(label))
         return refuse(reply, "ANALYSIS_ERROR",
-                      DORIS_RELAYED "Label format error. regex: ^[-_A-Za-z0-9:]{1,%d}$, label: %s",
+                      DORIS_RELAYED "Label format error. regex: ^[-_A-Za-z0-9:+]{1,%d}$, label: %s",
                       LABEL_BYTES - 1, label);
     if (strlen(label) >= sizeof message->label) {
         if (id == NULL)

@@ -169,16 +169,18 @@ static inline bool short_double(const char *p, uint32_t len, double *value)
     return true;
 }
 
-#define REAL_FIELD(name, c_type, parse)                                                 \
-    static inline bool name(struct convert *c, uint32_t i, const char *p, uint32_t len, \
-                            c_type *value)                                              \
-    {                                                                                   \
-        const bool notes_rounding = c->rules != NULL && c->rules->notes_rounding;       \
-        bool inexact = false;                                                           \
-        const bool parsed = parse(p, len, value, notes_rounding ? &inexact : NULL);     \
-        if (parsed && inexact)                                                          \
-            set_bad(c, i, CONVERT_BAD_ROUNDED);                                         \
-        return parsed;                                                                  \
+#define REAL_FIELD(name, c_type, parse)                                                   \
+    static inline bool name(struct convert *c, uint32_t i, const char *p, uint32_t len,   \
+                            c_type *value)                                                \
+    {                                                                                     \
+        const bool notes_rounding = c->rules != NULL && c->rules->notes_rounding;         \
+        bool inexact = false;                                                             \
+        const bool parsed = parse(p, len, value, notes_rounding ? &inexact : NULL);       \
+        if (inexact && c->rules->only_fractions && !type_rounds_fraction(c->type, value)) \
+            return false;                                                                 \
+        if (parsed && inexact)                                                            \
+            set_bad(c, i, CONVERT_BAD_ROUNDED);                                           \
+        return parsed;                                                                    \
     }
 
 REAL_FIELD(float_field, float, type_parse_float)

@@ -60,5 +60,8 @@ bool type_parse_date(const char *text, size_t len, const struct type_rules *rule
                      bool *inexact);
 bool type_parse_datetime(const char *text, size_t len, unsigned scale,
                          const struct type_rules *rules, int64_t *datetime, bool *inexact);
+/* Whether a valid DATETIME has an offset, and `zone` has its local time twice. */
+bool type_datetime_repeats(const char *text, size_t len, unsigned scale,
+                           const struct time_zone *zone);
 
 #endif

@@ -3,6 +3,7 @@
 #include "common/types/type_internal.h"
 
 #include <arpa/inet.h>
+#include <math.h>
 #include <string.h>
 
 #include "common/base/check.h"
@@ -133,6 +134,24 @@ static bool parse_slow(struct column_type type, const char *text, size_t len,
     }
 }
 
+bool type_rounds_fraction(struct column_type type, const void *value)
+{
+    union type_value real = {.i128 = 0};
+
+    if (type.kind != TYPE_FLOAT && type.kind != TYPE_DOUBLE)
+        return type.kind == TYPE_DECIMAL || type.kind == TYPE_DATETIME;
+    memcpy(&real, value, type_width(type));
+    return type.kind == TYPE_FLOAT ? fabsf(real.f32) < 0x1p24f : fabs(real.f64) < 0x1p53;
+}
+
+static bool loses_only_fraction(struct column_type type, const char *text, size_t len,
+                                const struct type_rules *rules, const union type_value *value)
+{
+    return type_rounds_fraction(type, value) &&
+           (type.kind != TYPE_DATETIME ||
+            !type_datetime_repeats(text, len, type.scale, rules->zone));
+}
+
 enum type_parse_result type_parse(struct column_type type, const char *text, size_t len,
                                   const struct type_rules *rules, union type_value *value)
 {
@@ -148,6 +167,8 @@ enum type_parse_result type_parse(struct column_type type, const char *text, siz
     if (!parse_slow(type, text, len, rules, value, &inexact))
         return TYPE_BAD;
     if (inexact && rules->exact && type.kind != TYPE_FLOAT && type.kind != TYPE_DOUBLE)
+        return TYPE_INEXACT;
+    if (inexact && rules->only_fractions && !loses_only_fraction(type, text, len, rules, value))
         return TYPE_INEXACT;
     return inexact && rules->notes_rounding ? TYPE_ROUNDED : TYPE_PARSED;
 }

@@ -340,6 +340,20 @@ bool type_parse_datetime(const char *text, size_t len, unsigned scale,
            resolve(&parts, rules, datetime, inexact);
 }
 
+bool type_datetime_repeats(const char *text, size_t len, unsigned scale,
+                           const struct time_zone *zone)
+{
+    const struct type_rules rules = {.zone = zone, .exact = true};
+    struct date_text parts;
+    int64_t datetime;
+    bool repeats = false;
+
+    if (!read_date_text(text, len, scale, false, &parts))
+        return false;
+    parts.rounded = false;
+    return resolve(&parts, &rules, &datetime, &repeats) && repeats;
+}
+
 bool type_from_instant(struct column_type type, int64_t unix_us, const struct time_zone *zone,
                        union type_value *value)
 {

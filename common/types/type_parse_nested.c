@@ -21,6 +21,42 @@ struct parser {
     bool too_long; /* the output has exceeded STRING_BYTES_MAX */
 };
 
+/* ---- Losses ---- */
+
+/* Notes that a part of the value is lost. Returns the buffer for the reason, after `before` and the start of
+ * `text` have been added to it, or NULL if no reason is wanted. */
+static struct buf *note_loss(struct parser *p, const char *before, struct slice text)
+{
+    enum { SHOWN_BYTES = 48 };
+    struct buf *fault = p->rules->fault;
+
+    p->lossy = true;
+    if (fault == NULL || fault->len > 0)
+        return NULL;
+    buf_append_str(fault, before);
+    buf_append(fault, text.data, utf8_prefix_len(text.data, text.len, SHOWN_BYTES));
+    return fault;
+}
+
+static void note_misfit(struct parser *p, struct column_type type, struct slice text)
+{
+    struct buf *fault = note_loss(p, "the element ", text);
+
+    if (fault != NULL) {
+        buf_append_str(fault, " does not fit ");
+        type_print_name(type, fault);
+    }
+}
+
+/* Notes a field or an entry that is left out. Only an exact load takes that for more than rounding. */
+static void note_omission(struct parser *p, const char *reason, struct slice name)
+{
+    if (p->rules->only_fractions)
+        note_loss(p, reason, name);
+    else
+        p->rounded = true;
+}
+
 /* ---- Splitting ---- */
 
 static struct slice trim(const uint8_t *data, size_t len)
@@ -149,7 +185,8 @@ static bool put_scalar(struct parser *p, struct column_type type, struct slice t
 {
     if (type_is_bytes(type)) {
         size_t len = type_truncated_len(type, (const char *)text.data, text.len);
-        p->lossy |= len < text.len;
+        if (len < text.len)
+            note_misfit(p, type, text);
         json_append_string(p->out, slice_of(text.data, len));
         return !is_key || len == text.len;
     }
@@ -194,7 +231,7 @@ static void put_element(struct parser *p, const struct type_node *node, struct s
     if (!is_null(text)) {
         if (put_value(p, node, text, false))
             return;
-        p->lossy = true;
+        note_misfit(p, node->type, text);
         p->out->len = start;
     }
     buf_append_str(p->out, "null");
@@ -289,9 +326,9 @@ static bool put_map(struct parser *p, const struct type_node *node, struct items
     }
     if (entries.err != 0)
         out->err = entries.err;
-    if (out->err == 0 && entries.len > 0)
-        p->rounded |=
-            remove_duplicates(out, (void *)entries.data, entries.len / sizeof(struct entry));
+    if (out->err == 0 && entries.len > 0 &&
+        remove_duplicates(out, (void *)entries.data, entries.len / sizeof(struct entry)))
+        note_omission(p, "a MAP has a key twice", slice_str(""));
     buf_close(&entries);
     close_list(out, '}');
     return ok && items.state == SPLIT_LAST;
@@ -350,8 +387,9 @@ static bool match_fields(struct parser *p, const struct type_node *node, struct 
                          struct slice *values)
 {
     const struct items all = items;
-    bool any_known = false, any_quoted = false, all_named = true, drops = false;
-    struct slice item, name;
+    bool any_known = false, any_quoted = false, all_named = true;
+    struct slice item, name, dropped = {0};
+    const char *reason = NULL; /* for dropping a field */
     uint32_t at = 0;
 
     if (items.state == SPLIT_LAST)
@@ -364,14 +402,19 @@ static bool match_fields(struct parser *p, const struct type_node *node, struct 
         at = find_field(p, node, name, at);
         any_known |= at != 0;
         any_quoted |= is_quote(name.data[0]);
-        drops |= (at == 0 || values[at].data != NULL) && !is_null(item);
+        const bool drops = at == 0 ? !p->rules->ignores_unknown : values[at].data != NULL;
+        if (drops && reason == NULL && !is_null(item)) {
+            reason = at == 0 ? "the STRUCT has no field " : "the value repeats the field ";
+            dropped = name;
+        }
         if (values[at].data == NULL) /* the first wins, as in a JSON row */
             values[at] = item;
     }
-    if (!any_known)
-        return (any_quoted ? match_numbered : match_by_position)(p, node, all, values);
-    p->rounded |= drops;
-    return all_named && items.state == SPLIT_LAST;
+    if (!any_known && (any_quoted ? match_numbered : match_by_position)(p, node, all, values))
+        return true;
+    if (reason != NULL && (any_known || p->rules->only_fractions))
+        note_omission(p, reason, dropped);
+    return any_known && all_named && items.state == SPLIT_LAST;
 }
 
 static bool put_struct(struct parser *p, const struct type_node *node, struct items items)

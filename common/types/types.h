@@ -129,15 +129,23 @@ struct type_rules {
     /* A DATETIME with a UTC offset is converted to it; a DATE is the day as written. If it is NULL,
      * both are converted to UTC: table definitions in the log must keep their meaning. */
     const struct time_zone *zone;
-    bool strict;                  /* reject dates that need a guess, such as two-digit years */
-    bool exact;                   /* report lossy conversions, except to FLOAT and DOUBLE */
-    bool notes_rounding;          /* the same, but the caller accepts such values */
+    bool strict;         /* reject dates that need a guess, such as two-digit years */
+    bool exact;          /* report lossy conversions, except to FLOAT and DOUBLE */
+    bool notes_rounding; /* the same, but the caller accepts such values */
+    /* With notes_rounding: only a rounded fraction of a number or of a second is TYPE_ROUNDED, and any
+     * other loss is TYPE_INEXACT. */
+    bool only_fractions;
+    bool ignores_unknown;         /* leaving out a field that a STRUCT lacks is no loss */
     const struct type_node *tree; /* required for a nested type */
+    struct buf
+        *fault; /* optional and empty; gets the first reason why a nested value is TYPE_INEXACT */
 };
 
 /* Parses a fixed-width value. Surrounding whitespace is ignored, as in Doris. */
 enum type_parse_result type_parse(struct column_type type, const char *text, size_t len,
                                   const struct type_rules *rules, union type_value *value);
+/* Whether a conversion that rounded to this fixed-width value has kept all digits before the point. */
+bool type_rounds_fraction(struct column_type type, const void *value);
 /* The local DATE or DATETIME at `unix_us`, truncated to the type's precision. False if the year is
  * outside 0..9999. */
 bool type_from_instant(struct column_type type, int64_t unix_us, const struct time_zone *zone,

@@ -61,7 +61,7 @@ paths:
         - name: group_commit
           in: header
           schema: {type: string, enum: [off_mode, sync_mode, async_mode]}
-        - {name: comment, in: header, description: Echoed in the response, schema: {type: string}}
+        - {name: comment, in: header, description: Echoed in the response and shown in the timeline, schema: {type: string}}
         - name: format
           in: header
           schema:
@@ -95,6 +95,12 @@ paths:
           in: header
           description: Filters a row instead of storing NULL or a truncated string
           schema: {type: boolean}
+        - name: exact
+          in: header
+          description: Stores each value and field as given, or fails
+          schema: {type: string, enum: ['true', 'false', allow_rounding]}
+        - {name: ignore_unknown_fields, in: header, description: Although the load is exact, schema: {type: boolean}}
+        - {name: null_markers, in: header, description: Comma-separated texts that an exact load reads as NULL, schema: {type: string}}
         - name: report_conversions
           in: header
           description: Lists the changed values by column in the response
@@ -386,7 +392,7 @@ paths:
     get:
       operationId: listLoadErrors
       tags: [Loads]
-      summary: List up to 1,000 recent loads that failed or filtered rows
+      summary: List up to 1,000 recent loads that failed, filtered rows or changed values
       x-requires: [LOGIN]
       parameters:
         - $ref: '#/components/parameters/only_db'
@@ -2716,6 +2722,7 @@ components:
         NumberLoadedRows: {type: integer, format: int64}
         NumberFilteredRows: {type: integer, format: int64}
         NumberUnselectedRows: {type: integer, format: int64}
+        Exact: {type: string, enum: ['true', allow_rounding], description: Only for an exact load}
         NumberChangedValues: {type: integer, format: int64}
         NumberExpiredRows: {type: integer, format: int64}
         NumberUnknownFields: {type: integer, format: int64}
@@ -2870,6 +2877,7 @@ components:
         user: {type: [string, 'null']}
         transaction_state: {$ref: '#/components/schemas/TransactionState'}
         reason: {type: string}
+        comment: {type: string, description: The header of its first load that has one}
         tables_left_off: {type: integer, format: int64, description: Beyond the first 64}
         automatic: {type: boolean}
         statistics: {$ref: '#/components/schemas/Statistics'}
@@ -3109,6 +3117,8 @@ components:
         total_rows: {type: integer, format: int64}
         filtered_rows: {type: integer, format: int64}
         error_file: {type: string, description: For _load_error_log}
+        changed_values: {type: integer, format: int64, description: 0 unless the load succeeded}
+        unknown_fields: {type: integer, format: int64, description: Ignored values; 0 unless the load succeeded}
     Session:
       type: object
       properties:

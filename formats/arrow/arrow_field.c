@@ -164,6 +164,15 @@ static bool is_null(const struct arrow_field *f, uint64_t row)
     return f->type.kind == ARROW_NULL || (f->validity != NULL && !bit_at(f->validity, row));
 }
 
+uint32_t arrow_field_count_values(const struct arrow_field *field, uint64_t row, uint32_t count)
+{
+    uint32_t values = 0;
+
+    for (uint64_t i = row; i < row + count && i < field->length; i++)
+        values += !is_null(field, i);
+    return values;
+}
+
 /* Negative offsets become too large. */
 static bool find_range(const struct arrow_field *f, uint64_t row, uint64_t limit, uint64_t *begin,
                        uint64_t *end)

@@ -85,6 +85,9 @@ int arrow_field_print(const struct arrow_field *field, uint64_t row, bool as_jso
 /* The same, but a string or a binary value becomes the text form of a VARBINARY with its bytes. */
 int arrow_field_print_binary(const struct arrow_field *field, uint64_t row, struct buf *out);
 
+/* How many of the `count` values from `row` on are not NULL. */
+uint32_t arrow_field_count_values(const struct arrow_field *field, uint64_t row, uint32_t count);
+
 /* Replaces the rows of `out` with `count` values from `row` on, if it is certain that converting their text
  * to its type would give the same, with no error or loss. Otherwise, or without memory, returns false and
  * leaves garbage. Times in UTC go to `zone`. Strings use up *bytes_left, even after a failure. */

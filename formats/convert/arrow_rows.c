@@ -12,6 +12,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "formats/arrow/arrow_reader.h"
+#include "formats/convert/conversion_report.h"
 #include "formats/text/body_signature.h"
 #include "sql/expr/civil_time.h"
 
@@ -56,6 +57,8 @@ struct arrow_rows {
     struct buf bad_line;
     struct tg_errmsg reason;
     struct name_set ignored;
+    struct buf unused; /* uint32_t: the indexes of the stream's columns that match no field */
+    char unknown_names[UNKNOWN_NAMES_BYTES];
     struct source sources[];
 };
 
@@ -93,6 +96,7 @@ void arrow_rows_close(struct arrow_rows *a)
     close_copies(a);
     free(a->values);
     buf_close(&a->bad_line);
+    buf_close(&a->unused);
     arrow_reader_close(&a->reader);
     buf_close(&a->input);
     buf_close(&a->text);
@@ -240,6 +244,7 @@ static int match_columns(struct arrow_rows *a)
 
     close_copies(a);
     memset(a->sources, 0, m->field_count * sizeof *a->sources);
+    buf_clear(&a->unused);
     for (uint32_t i = 0; i < a->reader.field_count; i += a->reader.fields[i].size) {
         const struct arrow_field *column = &a->reader.fields[i];
         struct slice name = column->name;
@@ -265,6 +270,10 @@ static int match_columns(struct arrow_rows *a)
                            (int)name.len, name.data);
         else if (!slice_equal_str(name, "__index_level_0__")) /* pandas adds this by itself */
             unused = column;
+        if (unused == column && load_options_keeps_fields(a->options))
+            return load_options_refuse_field(a->options, name, &a->reason);
+        if (unused == column)
+            buf_append(&a->unused, &i, sizeof i);
         if (source == NULL)
             name_set_add(&a->ignored, name_set_slot(name), false);
     }
@@ -293,6 +302,8 @@ static int match_columns(struct arrow_rows *a)
         else if (use_default(a, i, unused) != 0)
             return TG_INVALID;
     }
+    if (a->unused.err != 0)
+        return TG_NOMEM;
     return any ? 0 : tg_fail(&a->reason, TG_INVALID, "it has none of the table's columns");
 }
 
@@ -437,6 +448,22 @@ static void print_line(const void *reader, uint32_t row, struct buf *out)
     print_fields(a, row, a->mapping->field_count, out);
 }
 
+/* Counts the values that the batch's rows have in columns that match no field. */
+static void count_unknown(struct arrow_rows *a, struct field_rows *batch)
+{
+    const uint32_t *indexes = (const void *)a->unused.data;
+
+    for (size_t i = 0; i < a->unused.len / sizeof *indexes; i++) {
+        const struct arrow_field *column = &a->reader.fields[indexes[i]];
+        const uint32_t count = arrow_field_count_values(column, a->first_row, batch->rows);
+
+        if (count > 0)
+            conversion_report_list_name(a->unknown_names, column->name);
+        batch->unknown += count;
+    }
+    batch->unknown_names = a->unknown_names;
+}
+
 static int add_rows(struct arrow_rows *a, struct field_rows *batch)
 {
     const uint32_t columns = batch->columns;
@@ -470,6 +497,7 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
     batch->text = (const char *)a->text.data;
     batch->literals = (const void *)a->literals.data;
     batch->changes = (const void *)a->changes.data;
+    count_unknown(a, batch);
     for (size_t row = 0, at = 0; copied == 0 && row < batch->rows; row++, at += columns)
         a->lines[row] =
             slice_of(batch->text + a->begins[at], a->ends[at + columns - 1] - a->begins[at]);
@@ -483,6 +511,7 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
     print_fields(a, batch->rows, field, &a->bad_line);
     if (a->bad_line.len > 0)
         a->bad.line = buf_slice(&a->bad_line);
+    a->bad.after = batch->rows;
     batch->bad_count = 1;
     return a->bad_line.err;
 }

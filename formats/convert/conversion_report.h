@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counts the values that a load stored differently from its input. */
+/* Counts the values that a load stored differently from its input, or left out. The response, the log, the
+ * metrics and the list of recent loads all take their numbers from here. */
 #ifndef TG_FORMATS_CONVERT_CONVERSION_REPORT_H
 #define TG_FORMATS_CONVERT_CONVERSION_REPORT_H
 
@@ -34,6 +35,14 @@ struct conversion_report {
 
 void conversion_report_add(struct conversion_report *report, const char *column,
                            enum conversion_change change, struct slice value);
+/* Adds the start of a name to a comma-separated list such as unknown_names, if it is new and fits. */
+void conversion_report_list_name(char names[UNKNOWN_NAMES_BYTES], struct slice name);
+static inline bool conversion_report_has_losses(const struct conversion_report *report)
+{
+    return report->total > 0 || report->unknown > 0;
+}
+/* Describes the losses for an operator, as far as they fit. The text quotes loaded values. */
+void conversion_report_describe(const struct conversion_report *report, struct tg_errmsg *out);
 /* Writes the members NumberChangedValues, those about expired rows and unknown fields if there are
  * any and, with `details`, Conversions. */
 void conversion_report_print(const struct conversion_report *report, bool details,

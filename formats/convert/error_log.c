@@ -235,12 +235,12 @@ static void add(struct error_log *log, const char *reason, struct slice line, bo
 
 void error_log_add(struct error_log *log, const char *reason, struct slice line)
 {
-    add(log, reason, line, log->is_exact);
+    add(log, reason, line, log->stops_at_bad_row);
 }
 
 void error_log_add_malformed(struct error_log *log, const char *reason, struct slice line)
 {
-    add(log, reason, line, log->is_exact && log->reject == NULL);
+    add(log, reason, line, log->stops_at_bad_row && log->reject == NULL);
 }
 
 static int write_file(const char *path, const struct buf *text)

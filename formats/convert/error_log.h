@@ -48,8 +48,8 @@ struct error_log {
     uint32_t rows;
     struct buf text;
     char first[256]; /* the first reason */
-    /* With is_exact, the row that fails the load: the first that is added. */
-    bool is_exact;
+    /* Why the load fails. With stops_at_bad_row, that is the first row that is added. */
+    bool stops_at_bad_row;
     struct tg_errmsg fatal;
     struct frame_header fatal_frame; /* zeroed without one */
     bool is_probe; /* only tells whether any row is bad, so it is full after one */
@@ -64,7 +64,7 @@ static inline bool error_log_has_space(const struct error_log *log)
 struct frame_header error_log_find_frame(struct error_log *log, struct slice line);
 /* With framed input, `line` must be part of a message, whose position then precedes the reason. */
 void error_log_add(struct error_log *log, const char *reason, struct slice line);
-/* The same for text that holds no row. With `reject`, it does not fail an exact load. */
+/* The same for text that holds no row. With `reject`, it never sets `fatal`. */
 void error_log_add_malformed(struct error_log *log, const char *reason, struct slice line);
 /* Writes the file if there are rows. Returns its name, NULL if there is none. */
 const char *error_log_finish(struct error_log *log);

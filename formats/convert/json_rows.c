@@ -8,10 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/memory_account.h"
-#include "common/base/utf8.h"
 #include "formats/convert/conversion_report.h"
 #include "formats/convert/debezium.h"
 #include "formats/convert/json_flat.h"
@@ -274,7 +272,7 @@ int json_rows_reject(struct json_rows *r, const struct json_value *value, struct
         line = slice_of(kept + reason_len, len - reason_len);
     r->bad_memory[r->bad_count] = kept;
     r->bad[r->bad_count++] =
-        (struct field_bad){.kind = FIELD_BAD_TEXT, .line = line, .reason = kept};
+        (struct field_bad){.kind = FIELD_BAD_TEXT, .line = line, .reason = kept, .after = r->rows};
     return 0;
 }
 
@@ -350,6 +348,8 @@ struct row_state {
     enum row_fault fault;
     uint32_t field;       /* the field at fault */
     const char *repeated; /* in strict mode, the name of a field whose key is repeated */
+    struct slice
+        refused; /* the first unknown key, if the load keeps all fields; else without data */
 };
 
 /* Keeps the first fault, but prefers one in the key, which also disqualifies a delete. */
@@ -496,20 +496,26 @@ static void note_repeat(struct json_rows *r, struct row_state *row_state, uint32
         buf_append(&r->changes, &repeat, sizeof repeat);
 }
 
+/* Whether ignoring an unknown key loses a value. */
+static bool is_lost(struct slice name, enum json_kind kind)
+{
+    return kind != JSON_NULL &&
+           (name.len != strlen(DEBEZIUM_DELETED) || !slice_equal_str(name, DEBEZIUM_DELETED));
+}
+
+static bool is_refused(const struct json_rows *r, struct slice name, enum json_kind kind)
+{
+    return load_options_keeps_fields(r->options) && is_lost(name, kind);
+}
+
 /* `slot` is the name's in a name_set. */
 static void note_unknown(struct json_rows *r, struct slice name, uint32_t slot, enum json_kind kind)
 {
-    const bool is_lost = kind != JSON_NULL && (name.len != strlen(DEBEZIUM_DELETED) ||
-                                               !slice_equal_str(name, DEBEZIUM_DELETED));
+    const bool loses = is_lost(name, kind);
 
-    if (is_lost && !name_set_has(&r->ignored, slot, false)) {
-        char text[UNKNOWN_NAMES_BYTES / 2];
-
-        name.len = utf8_prefix_len(name.data, name.len, sizeof text - 1);
-        ascii_copy(text, sizeof text, name);
-        ascii_list_merge(r->unknown_names, sizeof r->unknown_names, text);
-    }
-    r->unknown += is_lost;
+    if (loses && !name_set_has(&r->ignored, slot, false))
+        conversion_report_list_name(r->unknown_names, name);
+    r->unknown += loses;
     name_set_add(&r->ignored, slot, kind == JSON_NULL);
 }
 
@@ -520,6 +526,8 @@ static void fill_member(struct json_rows *r, struct row_state *row_state, struct
 
     if (field == FIELD_STRAY_SIGN)
         row_state->stray_delete |= means_delete(text) || json_value_bool(value);
+    if (field == FIELD_UNKNOWN && row_state->refused.data == NULL && is_refused(r, name, kind))
+        row_state->refused = name.len > 0 ? name : slice_str("");
     if (field == FIELD_UNKNOWN)
         note_unknown(r, name, name_set_slot(name), kind);
     if (field < 0)
@@ -632,6 +640,7 @@ static bool may_be_delete(const struct json_rows *r)
 static inline bool is_rejected(const struct json_rows *r, const struct row_state *row_state)
 {
     return row_state->stray_delete || row_state->repeated != NULL ||
+           row_state->refused.data != NULL ||
            (row_state->fault != FAULT_NONE &&
             (r->rules[row_state->field].deletes_need || !may_be_delete(r)));
 }
@@ -648,6 +657,12 @@ static int reject_faulty(struct json_rows *r, const struct json_value *value, st
             ", __op or " COLUMN_NAME_DELETE_SIGN
             ", but that key is not listed in columns or hidden_columns; " DEBEZIUM_DELETED
             " also needs a delete condition (DELETE ON) or a column");
+    if (row_state->refused.data != NULL) {
+        struct tg_errmsg msg;
+
+        load_options_refuse_field(r->options, row_state->refused, &msg);
+        return json_rows_reject(r, value, line, msg.text);
+    }
     if (row_state->repeated != NULL) {
         snprintf(reason, sizeof reason, "the object has the key `%s` more than once",
                  row_state->repeated);
@@ -689,8 +704,9 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
         r->text.len = text_before;
         r->literal_count = literals_before;
         r->changes.len = changes_before;
-        return !row_state.stored ? reject_unmatched(r, value, line)
-                                 : reject_faulty(r, value, line, &row_state);
+        return !row_state.stored && row_state.refused.data == NULL
+                   ? reject_unmatched(r, value, line)
+                   : reject_faulty(r, value, line, &row_state);
     }
     r->lines[r->rows] = line;
     r->line_at[r->rows] = 0;
@@ -723,8 +739,10 @@ static bool put_flat(struct json_rows *r, uint32_t key, const struct flat_value 
     const bool has_text = value->kind == JSON_NUMBER || value->kind == JSON_STRING;
 
     if (field == FIELD_UNKNOWN) {
-        note_unknown(r, json_flat_name(&r->flat, key), r->ignored_slots[key], value->kind);
-        return true;
+        const struct slice name = json_flat_name(&r->flat, key);
+
+        note_unknown(r, name, r->ignored_slots[key], value->kind);
+        return !is_refused(r, name, value->kind);
     }
     if (field == FIELD_STRAY_SIGN)
         return has_text && !means_delete(slice_of(value->text, value->len));

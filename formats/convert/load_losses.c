@@ -82,6 +82,10 @@ int load_losses_check(const struct load_losses *losses, uint64_t filtered,
                       const struct load_options *options, const struct schema *used,
                       const struct schema *current, struct tg_errmsg *msg)
 {
+    if (current->exact > options->exact ||
+        (current->exact != EXACT_OFF && !options->is_table_exact))
+        return tg_fail(msg, TG_ALTERED,
+                       ALTERED "which began before the property exact was set" ADVICE);
     if (filtered > 0)
         return tg_fail(msg, TG_ALTERED, ALTERED "which filtered rows that may now fit" ADVICE);
     for (uint32_t i = 0; i < current->column_count; i++) {

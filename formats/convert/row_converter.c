@@ -6,19 +6,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/catalog/column_time.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_convert.h"
 #include "common/types/type_widen.h"
 #include "formats/convert/debezium.h"
+#include "formats/convert/row_changes.h"
 #include "formats/convert/row_errors.h"
+#include "formats/convert/row_exact.h"
 #include "formats/convert/row_fields.h"
 #include "formats/convert/row_rules.h"
-
-/* In c->bad, besides type_convert_bad. */
-enum { BAD_EXPR = 0xFF, BAD_LOSS = 0xFE /* an EXPR_LOSS_VALUE that the load accepts */ };
 
 static uint32_t all_fields(const struct row_mapping *mapping)
 {
@@ -171,11 +169,7 @@ static uint64_t convert_field(struct row_converter *c, const struct field_rows *
                               uint32_t field, bool exact, const struct type_node *tree,
                               struct vector *out)
 {
-    const struct type_rules rules = {.zone = &c->options->zone,
-                                     .strict = c->options->strict_mode,
-                                     .exact = exact,
-                                     .notes_rounding = true,
-                                     .tree = tree};
+    const struct type_rules rules = rules_for(c, tree, exact);
     uint64_t flags = 0;
     uint32_t done = 0;
 
@@ -246,102 +240,6 @@ static bool allows_empty(const struct load_options *options, const struct row_ta
     return options->strict_allows_empty && !is_exact(target);
 }
 
-/* ---- the conversion report ---- */
-
-struct change {
-    uint32_t row;
-    uint32_t target;
-    enum conversion_change kind;
-    struct expr_loss loss; /* if an expression made the change */
-};
-
-/* `bad` is the row's code in c->bad. */
-static void note_change(struct row_converter *c, uint32_t row, uint32_t index, uint8_t bad)
-{
-    struct expr *expr = c->mapping->targets[index].expr;
-    struct change change = {.row = row, .target = index, .kind = CONVERSION_NULL};
-
-    if (c->tally->report == NULL)
-        return;
-    if (expr != NULL && (bad == BAD_LOSS || bad == CONVERT_BAD_ROUNDED))
-        change.loss = expr_find_loss(expr, row);
-    if (bad == CONVERT_BAD_ROUNDED)
-        change.kind = change.loss.origin != NULL && type_is_bytes(expr_type(change.loss.origin))
-                          ? CONVERSION_TRUNCATED
-                          : CONVERSION_ROUNDED;
-    else if (bad == CONVERT_BAD_TOO_LONG && !vector_is_null(&c->columns[index], row))
-        change.kind = CONVERSION_TRUNCATED;
-    buf_append(&c->changes, &change, sizeof change);
-}
-
-/* An empty field that becomes NULL loses nothing. */
-static int report_changes(struct row_converter *c, const struct field_rows *rows)
-{
-    struct change change;
-    int err = c->changes.err;
-
-    for (size_t i = 0; i < c->changes.len; i += sizeof change) {
-        memcpy(&change, c->changes.data + i, sizeof change);
-        const struct row_target *target = &c->mapping->targets[change.target];
-        struct slice text = rows->lines[change.row];
-        char scratch[TYPE_TEXT_MAX];
-
-        if (c->dropped[change.row] != DROP_NONE)
-            continue;
-        if (change.loss.kind != EXPR_LOSS_NONE)
-            text = expr_loss_input(change.loss, scratch);
-        else if (has_field(c, rows, target->field))
-            text = field_text(c, rows, change.row, target->field);
-        if (text.len > 0)
-            conversion_report_add(c->tally->report, target->name, change.kind, text);
-        c->tally->losses.changed[change.target] |= text.len > 0;
-    }
-    buf_clear(&c->changes);
-    for (uint32_t i = 0; c->tally->report != NULL && i < rows->change_count; i++) {
-        const struct field_change *read = &rows->changes[i];
-
-        /* Debezium sends every JSON document as a string. */
-        if (c->dropped[read->row] != DROP_NONE ||
-            (read->kind == FIELD_PARSED && c->options->is_debezium))
-            continue;
-        if (read->kind == FIELD_PARSED)
-            conversion_report_add(c->tally->report, read->column, CONVERSION_PARSED,
-                                  field_text(c, rows, read->row, (int)read->field));
-        else if (read->kind == FIELD_BOOLEAN)
-            conversion_report_add(c->tally->report, read->column, CONVERSION_BOOLEAN,
-                                  slice_str("a boolean"));
-        else
-            conversion_report_add(c->tally->report, read->column, CONVERSION_REPEATED,
-                                  slice_str(read->column));
-    }
-    return err;
-}
-
-/* Such rows are stored but never shown, which usually means that their times are in another zone than the
- * TTL's. The time of a delete, and an omitted one, says nothing about a visible row. */
-static uint64_t count_expired(const struct row_converter *c, uint32_t rows)
-{
-    const struct row_mapping *m = c->mapping;
-
-    if (m->ttl_target < 0 || !row_target_is_loaded(&m->targets[m->ttl_target]))
-        return 0;
-    const struct vector *times = &c->columns[m->ttl_target];
-    const uint8_t *deletes = m->unique ? c->columns[m->target_count - 1].fixed : NULL;
-    uint64_t count = 0;
-
-    for (uint32_t r = 0; r < rows; r++) {
-        union type_value time = {.i128 = 0};
-
-        if (c->dropped[r] != DROP_NONE || (deletes != NULL && deletes[r] != 0) ||
-            vector_is_null(times, r) || row_rules_omits(rules_of(c), r, &m->targets[m->ttl_target]))
-            continue;
-        memcpy(&time, vector_fixed(times, r), times->width);
-        count += times->type.kind == TYPE_DATE ? time.i32 <= m->ttl_bound.i32
-                                               : time.i64 <= m->ttl_bound.i64;
-    }
-    return count;
-}
-
 /* ---- checking a column ---- */
 
 /* The delete signs, or NULL. Only the key and the sequence value of a delete matter. */
@@ -358,17 +256,21 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
     const struct row_target *target = &c->mapping->targets[index];
     const struct vector *column = &c->columns[index];
     const bool strict = c->options->strict_mode;
+    const bool keeps_values = load_options_keeps_values(c->options);
     const uint8_t *deletes = ignored_rows(c, target);
     bool any = false;
 
     for (uint32_t r = 0; r < rows; r++) {
         const uint8_t found = c->bad[r];
-        const uint8_t bad = found == CONVERT_BAD_ROUNDED || found == BAD_LOSS ? 0 : found;
+        const uint8_t bad =
+            found == CONVERT_BAD_ROUNDED || found == BAD_LOSS || found == BAD_MARKER ? 0 : found;
+        const enum drop refusal =
+            found != 0 && keeps_values ? row_exact_judge(c, target, found) : DROP_NONE;
         enum drop reason = DROP_NONE;
         if (bad == BAD_EXPR)
             reason = DROP_EXPR;
-        else if (found != 0 && c->options->is_exact)
-            reason = DROP_INEXACT;
+        else if (refusal != DROP_NONE)
+            reason = refusal;
         else if (bad == CONVERT_BAD_TOO_LONG && (strict || is_exact(target)))
             reason = DROP_LENGTH;
         else if (bad == CONVERT_BAD_VALUE && strict)
@@ -384,7 +286,7 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
             drop(c, r, reason, index);
             any = true;
         } else if (found != 0 && (deletes == NULL || deletes[r] == 0)) {
-            note_change(c, r, index, found);
+            row_changes_note(c, r, index, found);
         }
     }
     return any;
@@ -409,10 +311,7 @@ static uint64_t push_binary(struct row_converter *c, uint32_t row, struct slice 
 /* Checks computed text against the column's type, as if it were a field that has no NULL marker. */
 static int store_text(struct row_converter *c, const struct vector *text, uint32_t index)
 {
-    const struct type_rules rules = {.zone = &c->options->zone,
-                                     .strict = c->options->strict_mode,
-                                     .notes_rounding = true,
-                                     .tree = c->mapping->targets[index].tree};
+    const struct type_rules rules = rules_for(c, c->mapping->targets[index].tree, false);
     const uint32_t zero = 0;
     struct vector *out = &c->columns[index];
     uint64_t flags = 0;
@@ -460,12 +359,16 @@ static int compute_target(struct row_converter *c, const struct field_rows *fiel
     if (result < 0 || (result == 0 && !value->has_nulls && !has_losses))
         return result;
     for (uint32_t r = 0; r < rows; r++) {
-        const enum expr_loss_kind loss =
-            has_losses ? expr_find_loss(target->expr, r).kind : EXPR_LOSS_NONE;
+        const struct expr_loss found =
+            has_losses ? expr_find_loss(target->expr, r) : (struct expr_loss){0};
+        const enum expr_loss_kind loss = found.kind;
 
         if ((expr_state_at(value, r) & refused) ||
             (loss == EXPR_LOSS_VALUE && c->options->strict_mode))
             c->bad[r] = BAD_EXPR;
+        else if (loss != EXPR_LOSS_NONE && c->options->exact != EXACT_OFF &&
+                 !expr_loss_is_rounding(found))
+            c->bad[r] = CONVERT_BAD_INEXACT;
         else if (loss != EXPR_LOSS_NONE && c->bad[r] == 0)
             c->bad[r] = loss == EXPR_LOSS_VALUE ? BAD_LOSS : CONVERT_BAD_ROUNDED;
         if (vector_is_null(column, r))
@@ -533,7 +436,9 @@ static void convert_boolean_words(struct row_converter *c, const struct field_ro
  * nothing by that, because shift_times takes the instant from the text. */
 static void accept_instants(struct row_converter *c, const struct field_rows *rows, uint32_t index)
 {
-    const struct type_rules in_utc = {.strict = c->options->strict_mode, .exact = true};
+    const struct type_rules in_utc = {.strict = c->options->strict_mode,
+                                      .exact = is_exact(&c->mapping->targets[index]),
+                                      .notes_rounding = true};
     const struct type_rules local = {.zone = &c->options->zone};
     struct vector *column = &c->columns[index];
 
@@ -543,14 +448,16 @@ static void accept_instants(struct row_converter *c, const struct field_rows *ro
         const struct slice text = field_text(c, rows, r, c->mapping->targets[index].field);
         const char *bytes = (const char *)text.data;
         union type_value value;
+        const enum type_parse_result result =
+            type_parse(column->type, bytes, text.len, &in_utc, &value);
 
-        if (type_parse(column->type, bytes, text.len, &in_utc, &value) != TYPE_PARSED ||
+        if ((result != TYPE_PARSED && result != TYPE_ROUNDED) ||
             type_parse(column->type, bytes, text.len, &local, &value) != TYPE_PARSED)
             continue;
         ((int64_t *)column->fixed)[r] = value.i64;
         if (column->has_nulls)
             column->nulls[r] = 0;
-        c->bad[r] = 0;
+        c->bad[r] = result == TYPE_ROUNDED ? CONVERT_BAD_ROUNDED : 0;
     }
 }
 
@@ -690,6 +597,8 @@ static int convert_values(struct row_converter *c, const struct field_rows *rows
         accept_instants(c, rows, index);
     if ((flags & CONVERT_BAD) && allows_empty(c->options, target))
         allow_empty(c, rows, target->field);
+    if ((flags & CONVERT_BAD) && !is_exact(target) && !target->is_auto)
+        row_exact_accept_markers(c, rows, index);
     return flags != 0 && filter_column(c, rows->rows, index);
 }
 
@@ -948,6 +857,8 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
     if (err >= 0 && c->mapping->is_second_pass &&
         (memchr(c->dropped, DROP_ZONE, rows->rows) != NULL || has_repeated_sequence(c, rows->rows)))
         return TG_DATA_QUALITY;
+    if (err >= 0)
+        c->any_dropped |= row_exact_check_changes(c, rows);
     if (err >= 0 && c->mapping->by_row)
         c->any_dropped |= check_conditions(c, rows->rows);
     if (err >= 0 && has_field(c, rows, c->mapping->sign_field)) {
@@ -964,14 +875,9 @@ int row_converter_finish(struct row_converter *converter, const struct field_row
     int err = finish_rows(c, rows->rows);
     const bool any_dropped = c->any_dropped || err > 0;
 
-    if (err < 0 || (err = report_changes(c, rows)) != 0)
+    if (err < 0 || (err = row_changes_report(c, rows)) != 0 ||
+        (err = row_exact_check_header(c, rows->header)) != 0)
         return err;
-    if (c->tally->report != NULL)
-        c->tally->report->expired_rows += count_expired(c, rows->rows);
-    if (c->tally->report != NULL && rows->unknown > 0) {
-        c->tally->report->unknown += rows->unknown;
-        ascii_list_merge(c->tally->report->unknown_names, UNKNOWN_NAMES_BYTES, rows->unknown_names);
-    }
     c->tally->log->frames = c->tally->log->frame = rows->frames;
     load_losses_add(&c->tally->losses, c->mapping, rows);
     *batch = (struct row_batch){.columns = c->columns,

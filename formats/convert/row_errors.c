@@ -2,9 +2,11 @@
 /* Several of these messages are Doris's, which clients match. */
 #include "formats/convert/row_errors.h"
 
+#include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/utf8.h"
 #include "common/catalog/column_time.h"
 #include "common/catalog/row_key.h"
 #include "formats/convert/row_fields.h"
@@ -46,6 +48,62 @@ static struct slice source_text(const struct row_converter *c, const struct fiel
                                              : slice_str("");
 }
 
+/* Says what is wrong with a value, where the type and the start of the value may not show it. */
+static void print_misfit(const struct row_converter *c, const struct row_target *target,
+                         struct slice source, struct buf *out)
+{
+    const size_t limit = target->type.length != 0 ? target->type.length : STRING_BYTES_MAX;
+    struct type_rules rules = rules_for(c, target->tree, false);
+    struct buf fault = BUF_INIT, value = BUF_INIT;
+
+    rules.fault = &fault;
+    if (type_is_nested(target->type) && type_parse_nested(source, &rules, &value) == TYPE_TOO_LONG)
+        buf_printf(out, ": it is longer than %zu bytes", limit);
+    else if (fault.len > 0)
+        buf_printf(out, ": %.*s", (int)fault.len, (const char *)fault.data);
+    else if (type_is_bytes(target->type) && !type_is_nested(target->type) &&
+             target->type.kind != TYPE_VARBINARY && source.len > limit)
+        buf_printf(out, ": it is longer than %zu bytes", limit);
+    buf_close(&fault);
+    buf_close(&value);
+}
+
+static void print_inexact(const struct row_converter *c, enum drop drop,
+                          const struct row_target *target, struct slice source, struct buf *out)
+{
+    const struct load_options *options = c->options;
+
+    buf_printf(out, "column(%s) " LOAD_INEXACT_VALUE " as ", target->name);
+    type_print_name(target->type, out);
+    print_misfit(c, target, source, out);
+    buf_append_str(out, "; correct the value, or give the column a type that holds it");
+    if (drop == DROP_ROUNDED)
+        buf_append_str(
+            out, options->is_table_exact
+                     ? ", or set the table's property exact, and any such header, to allow_rounding"
+                     : ", or set exact to allow_rounding");
+    else if (target->type.kind == TYPE_DATETIME && !time_zone_is_fixed(&options->zone))
+        buf_append_str(out, ", or set timezone to UTC");
+    buf_printf(out, ", src value is %.*s",
+               (int)utf8_prefix_len(source.data, source.len, TYPE_TEXT_MAX),
+               (const char *)source.data);
+}
+
+static void print_read_change(const struct row_converter *c, const struct field_rows *rows,
+                              uint32_t row, struct buf *out)
+{
+    const struct field_change *change = rows->changes;
+
+    while (change->row != row || !is_loss(c, change))
+        change++;
+    buf_printf(
+        out, "column(%s) " LOAD_INEXACT_VALUE ": %s", change->column,
+        change->kind == FIELD_PARSED
+            ? "it would parse the JSON text in this string; send the document itself, or use a "
+              "STRING column"
+            : "it would store this boolean as 1 or 0; send a string, or use a BOOLEAN column");
+}
+
 /* The reasons that quote the value. */
 static void print_bad_value(const struct row_converter *c, enum drop drop,
                             const struct row_target *target, struct slice source, struct buf *out)
@@ -60,14 +118,8 @@ static void print_bad_value(const struct row_converter *c, enum drop drop,
                    target->name, shown, text);
         break;
     case DROP_INEXACT:
-        buf_printf(out,
-                   "column(%s) cannot hold the value exactly; give it a type that does%s, src "
-                   "value is %.*s",
-                   target->name,
-                   target->type.kind == TYPE_DATETIME && !time_zone_is_fixed(&c->options->zone)
-                       ? ", or set timezone to UTC"
-                       : "",
-                   MIN(len, TYPE_TEXT_MAX), text);
+    case DROP_ROUNDED:
+        print_inexact(c, drop, target, source, out);
         break;
     case DROP_LENGTH:
         buf_printf(out,
@@ -95,7 +147,7 @@ static void print_bad_value(const struct row_converter *c, enum drop drop,
     }
 }
 
-static void print_reason(const struct row_converter *c, uint32_t row,
+static void print_reason(const struct row_converter *c, const struct field_rows *rows, uint32_t row,
                          const struct row_target *target, struct slice source, struct buf *out)
 {
     switch ((enum drop)c->dropped[row]) {
@@ -114,8 +166,12 @@ static void print_reason(const struct row_converter *c, uint32_t row,
                    row_key_length(c->columns, c->mapping->long_key_count, row),
                    ROW_KEY_BYTES_MAX - 1);
         break;
+    case DROP_READ:
+        print_read_change(c, rows, row, out);
+        break;
     case DROP_VALUE:
     case DROP_INEXACT:
+    case DROP_ROUNDED:
     case DROP_LENGTH:
     case DROP_KEY:
     case DROP_SEQUENCE:
@@ -156,7 +212,7 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
     const bool is_unreadable = c->dropped[row] == DROP_VALUE || c->dropped[row] == DROP_KEY ||
                                c->dropped[row] == DROP_SEQUENCE;
 
-    print_reason(c, row, target, source, out);
+    print_reason(c, rows, row, target, source, out);
     if (is_unreadable && source.len > 0 && target->type.kind == TYPE_VARBINARY)
         buf_append_str(out, "; write a binary value in hexadecimal, as in 0x00FF");
     if (is_unreadable && source.len == 0 && target->nullable && has_field(c, rows, target->field) &&
@@ -205,11 +261,22 @@ static void print_bad(const struct row_converter *c, uint32_t columns, const str
     }
 }
 
-static void log_row(struct row_converter *c, struct buf *reason, struct slice line)
+/* Starts a reason of an exact load with the number of the row in its file, from 1. `index` counts all rows of
+ * the batch. A message has its position instead. */
+static void print_number(const struct row_converter *c, const struct field_rows *rows,
+                         uint32_t index, struct buf *out)
+{
+    if (c->options->exact != EXACT_OFF && rows->frames == NULL && !rows->broken)
+        buf_printf(out, "row %" PRIu64 ": ", c->tally->total - c->tally->before_file + index + 1);
+}
+
+static void log_row(struct row_converter *c, struct buf *reason, struct slice line,
+                    bool is_malformed)
 {
     const char *text = buf_cstr(reason);
 
-    error_log_add(c->tally->log, text != NULL ? text : ERROR_LOG_NO_REASON, line);
+    (is_malformed ? error_log_add_malformed
+                  : error_log_add)(c->tally->log, text != NULL ? text : ERROR_LOG_NO_REASON, line);
     buf_clear(reason);
 }
 
@@ -218,18 +285,19 @@ void row_errors_log(struct row_converter *c, const struct field_rows *rows, bool
     struct buf reason = BUF_INIT, line = BUF_INIT;
 
     for (uint32_t i = 0; i < rows->bad_count && error_log_has_space(c->tally->log); i++) {
-        if (rows->bad[i].is_malformed) {
-            error_log_add_malformed(c->tally->log, rows->bad[i].reason, rows->bad[i].line);
-            continue;
-        }
+        print_number(c, rows, rows->bad[i].after + i, &reason);
         print_bad(c, rows->columns, &rows->bad[i], &reason);
-        log_row(c, &reason, rows->bad[i].line);
+        log_row(c, &reason, rows->bad[i].line, rows->bad[i].is_malformed);
     }
+    uint32_t bad_before = 0;
     for (uint32_t r = 0; any_dropped && r < rows->rows && error_log_has_space(c->tally->log); r++) {
         if (c->dropped[r] == DROP_NONE || c->dropped[r] == DROP_UNSELECTED)
             continue;
+        while (bad_before < rows->bad_count && rows->bad[bad_before].after <= r)
+            bad_before++;
+        print_number(c, rows, r + bad_before, &reason);
         print_drop(c, rows, r, &reason);
-        log_row(c, &reason, field_rows_line(rows, r, &line));
+        log_row(c, &reason, field_rows_line(rows, r, &line), false);
     }
     buf_close(&line);
     buf_close(&reason);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Explains the rows that a converter filters. Private to row_converter.c. */
+/* Explains the rows that a converter filters. Private to row_converter.c and its helpers. */
 #ifndef TG_FORMATS_CONVERT_ROW_ERRORS_H
 #define TG_FORMATS_CONVERT_ROW_ERRORS_H
 
@@ -12,7 +12,9 @@ enum drop {
     DROP_WHERE,      /* a fault in `where` */
     DROP_EXPR,       /* a fault in the expression of a column */
     DROP_VALUE,      /* invalid value in strict mode */
-    DROP_INEXACT,    /* any change, with load_options.is_exact */
+    DROP_INEXACT,    /* a changed value, if load_options_keeps_values */
+    DROP_ROUNDED,    /* the same, but EXACT_ALLOW_ROUNDING would accept it */
+    DROP_READ,       /* the same, for a field_change */
     DROP_LENGTH,     /* too long, in strict mode or for a unique key */
     DROP_KEY,        /* a unique key that the column cannot hold exactly */
     DROP_KEY_LENGTH, /* the key columns together are too long */

@@ -212,6 +212,8 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
             value = expr_cast(m->program, value, (struct column_type){.kind = TYPE_STRING});
         if (declared_type_is_boolean(target->declared.column))
             value = expr_boolean_digit(m->program, value);
+        if (s->options->exact != EXACT_OFF)
+            value = expr_for_exact(m->program, value, target->type);
         target->expr =
             expr_assign(m->program, value, target->type,
                         target->is_unique_key || target->is_sign || target->rule == RULE_SEQUENCE);

@@ -1,9 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The fields of a converter's input. Private to row_converter.c and row_errors.c. */
+/* The fields of a converter's input. Private to row_converter.c and its helpers. */
 #ifndef TG_FORMATS_CONVERT_ROW_FIELDS_H
 #define TG_FORMATS_CONVERT_ROW_FIELDS_H
 
 #include "formats/convert/row_converter.h"
+
+/* In c->bad, besides type_convert_bad. */
+enum {
+    BAD_EXPR = 0xFF,
+    BAD_LOSS = 0xFE,  /* an EXPR_LOSS_VALUE that the load accepts */
+    BAD_MARKER = 0xFD /* one of load_options.null_markers, which has become NULL */
+};
 
 /* The begin and end of a field in c->path.text, or NULL for a field of the rows. */
 static inline const uint32_t *path_bounds(const struct row_converter *c, uint32_t field)
@@ -34,6 +41,28 @@ static inline bool has_field(const struct row_converter *c, const struct field_r
 static inline const struct vector *copied_values(const struct field_rows *rows, int field)
 {
     return rows->values != NULL && (uint32_t)field < rows->columns ? rows->values[field] : NULL;
+}
+
+/* How the load converts text. `tree` and `exact` are as in type_rules. */
+static inline struct type_rules rules_for(const struct row_converter *c,
+                                          const struct type_node *tree, bool exact)
+{
+    const bool is_exact_load = c->options->exact != EXACT_OFF;
+
+    return (struct type_rules){.zone = &c->options->zone,
+                               .strict = c->options->strict_mode,
+                               .exact = exact,
+                               .notes_rounding = true,
+                               .only_fractions = is_exact_load,
+                               .ignores_unknown =
+                                   is_exact_load && c->options->ignore_unknown_fields,
+                               .tree = tree};
+}
+
+/* Whether a reader's change counts. Debezium sends every JSON document as a string. */
+static inline bool is_loss(const struct row_converter *c, const struct field_change *change)
+{
+    return change->kind != FIELD_PARSED || !c->options->is_debezium;
 }
 
 #endif

@@ -13,6 +13,7 @@
 #include "common/catalog/column_time.h"
 #include "common/catalog/row_key.h"
 #include "common/catalog/row_ttl.h"
+#include "formats/convert/debezium.h"
 #include "formats/convert/path_row.h"
 #include "formats/convert/row_exprs.h"
 
@@ -415,6 +416,32 @@ static int fill_ttl(const struct schema *schema, uint64_t now_us, struct row_map
     return err;
 }
 
+/* Connectors list all fields of their source, so a name that is no column may be one that the table lacks. */
+static int check_fields_are_used(const struct schema *schema, const struct load_options *options,
+                                 const struct row_mapping *mapping, struct tg_errmsg *msg)
+{
+    struct tg_errmsg reason;
+
+    for (uint32_t i = 0; i < mapping->field_count - mapping->marks_copies; i++) {
+        const struct row_field *field = &mapping->fields[i];
+        const bool is_used = field->target >= 0 || field->input != NULL || field->is_sign ||
+                             strcmp(field->name, DEBEZIUM_DELETED) == 0 ||
+                             schema_find(schema, field->name, strlen(field->name)) >= 0;
+
+        if (is_used)
+            continue;
+        load_options_refuse_field(options, slice_str(field->name), &reason);
+        return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "%.400s", reason.text);
+    }
+    if (options->jsonpaths.count > mapping->field_count)
+        return tg_fail(msg, TG_INVALID,
+                       DORIS_ANALYSIS
+                       "jsonpaths has %u entries, but the load has %u fields, so values "
+                       "would be lost; add the columns, or remove the extra paths",
+                       options->jsonpaths.count, mapping->field_count);
+    return 0;
+}
+
 static bool is_key_list(const struct schema *schema, const char *names)
 {
     size_t len = 0;
@@ -472,6 +499,8 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         err = link_sequence(mapping, schema_find_sequence(schema), options, msg);
     if (err == 0)
         err = row_exprs_bind(schema, options, now_us, mapping, msg);
+    if (err == 0 && load_options_keeps_fields(options))
+        err = check_fields_are_used(schema, options, mapping, msg);
     if (err == 0)
         err = fill_rules(schema, options, mapping, msg);
     if (err == 0)

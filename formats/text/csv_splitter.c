@@ -41,8 +41,9 @@ struct csv_splitter {
     bool broken;      /* see field_rows.broken */
     bool wide_header; /* a skipped line had enough fields to hide a row, and no row has followed */
     uint32_t skip_lines;
-    uint32_t positions; /* capacity of begins and ends */
-    uint32_t bad_max;   /* capacity of bad */
+    struct slice header; /* as in field_rows */
+    uint32_t positions;  /* capacity of begins and ends */
+    uint32_t bad_max;    /* capacity of bad */
     uint32_t *begins;
     uint32_t *ends;
     uint32_t *column_candidates; /* only for multi-byte separators */
@@ -180,8 +181,10 @@ void csv_splitter_filled(struct csv_splitter *splitter, size_t n)
 static void add_bad(struct csv_splitter *s, enum field_bad_kind kind, uint32_t found, size_t begin,
                     size_t end)
 {
-    s->bad[s->bad_count++] = (struct field_bad){
-        .kind = kind, .found = found, .line = slice_of(s->data + begin, end - begin)};
+    s->bad[s->bad_count++] = (struct field_bad){.kind = kind,
+                                                .found = found,
+                                                .line = slice_of(s->data + begin, end - begin),
+                                                .after = s->rows};
 }
 
 /* Fails the whole load, reporting `line` as the last bad row. */
@@ -463,6 +466,8 @@ static bool read_preamble(struct csv_splitter *s, bool final)
 
             if (error != NULL)
                 fail_body(s, error, line);
+            else if (f->named_header && s->skip_lines == f->skip_lines)
+                s->header = slice_of(line.data, without_cr(s, s->from, row.end) - s->from);
             s->wide_header |= row.found > f->columns && row.found >= 2 * columns - 1;
             s->skip_lines--;
         } else if (!blank) {
@@ -504,6 +509,7 @@ static void export_batch(struct csv_splitter *s, bool done, struct field_rows *r
                                 .bad_count = s->bad_count,
                                 .literals = s->literals,
                                 .literal_count = s->literal_count,
+                                .header = s->header,
                                 .frames = s->format.framed ? s->data : NULL,
                                 .done = done,
                                 .broken = s->broken};
@@ -599,6 +605,7 @@ int csv_splitter_split(struct csv_splitter *splitter, bool final, struct field_r
 
     s->rows = 0;
     s->bad_count = 0;
+    s->header = (struct slice){0};
     s->literal_count = 0;
     s->side = s->capacity + CSV_SCAN_PADDING;
     memset(s->data + s->len, 0, CSV_SCAN_PADDING);

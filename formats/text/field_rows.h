@@ -24,6 +24,7 @@ struct field_bad {
     struct slice line;
     const char *reason; /* for FIELD_BAD_TEXT; owned by the reader */
     bool is_malformed;  /* a JSON document in which no row was found */
+    uint32_t after;     /* how many of the batch's other rows, those with fields, precede it */
 };
 
 /* A field that holds the two characters \N rather than NULL. */
@@ -84,9 +85,10 @@ struct field_rows {
     const struct name_set *ignored; /* names in the input that match no field; may be NULL */
     uint32_t unknown;          /* the values of this batch, other than NULL, that have such names */
     const char *unknown_names; /* some of those, separated by commas */
-    uint8_t *frames;           /* of framed input: the first of the frames that contain all lines */
-    bool done;                 /* no complete row remains in the reader's buffer */
-    bool broken;               /* the load must fail, with the reason of the last bad row */
+    struct slice header; /* the line of names of csv_with_names, in the batch that has skipped it */
+    uint8_t *frames;     /* of framed input: the first of the frames that contain all lines */
+    bool done;           /* no complete row remains in the reader's buffer */
+    bool broken;         /* the load must fail, with the reason of the last bad row */
 };
 
 /* The source text of a row, for the error log. It may be in `scratch`. */

@@ -8,10 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
+#include "common/base/utf8.h"
 #include "common/proto/txn_2pc_response.h"
 
 struct reader {
@@ -84,7 +86,7 @@ static int read_label(const struct reader *r)
     if (label != NULL && !txn_label_is_valid(label))
         return tg_fail(r->msg, TG_INVALID,
                        DORIS_ANALYSIS
-                       "Label format error. regex: ^[-_A-Za-z0-9:]{1,128}$, label: %.200s",
+                       "Label format error. regex: ^[-_A-Za-z0-9:+]{1,128}$, label: %.200s",
                        label);
     return 0;
 }
@@ -436,6 +438,21 @@ static int read_flag(const struct reader *r, const char *name, bool *flag)
                                                                      : unsupported(r, name, value);
 }
 
+static int read_exact(const struct reader *r)
+{
+    struct load_options *o = r->options;
+    const char *exact = header(r, "exact"), *markers = header(r, "null_markers");
+
+    if (exact != NULL && !exactness_parse(exact, &o->exact))
+        return tg_fail(r->msg, TG_INVALID,
+                       DORIS_INVALID "Invalid exact: '%.64s'. It must be " EXACTNESS_CHOICES,
+                       exact);
+    if (markers != NULL && snprintf(o->null_markers, NAME_BYTES, "%s", markers) >= NAME_BYTES)
+        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "null_markers is longer than %d bytes",
+                       NAME_BYTES - 1);
+    return read_flag(r, "ignore_unknown_fields", &o->ignore_unknown_fields);
+}
+
 static int read_rules(const struct reader *r)
 {
     struct load_options *o = r->options;
@@ -514,7 +531,7 @@ static int read_envelope(const struct reader *r)
             DORIS_INVALID
             "envelope debezium applies JSON events as they are; remove any other format, and "
             "columns, jsonpaths, json_root, strip_outer_array, where, merge_type and overwrite");
-    o->partial = o->strict_mode = o->is_exact = true;
+    o->partial = o->strict_mode = true;
     if (header(r, "source_key") != NULL)
         o->source_key = tg_must_strdup(header(r, "source_key"));
     return 0;
@@ -554,7 +571,8 @@ static int refuse_empty(const struct reader *r)
         const char *name;
         bool needs_value;
     } headers[] = {{"if_version", true}, {"if_unchanged_since", true}, {"overwrite", true},
-                   {"txn_id", true},     {"partitions", removes},      {"where", removes}};
+                   {"txn_id", true},     {"partitions", removes},      {"where", removes},
+                   {"exact", true}};
 
     for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
         const char *value = headers[i].needs_value ? r->lookup(r->ctx, headers[i].name) : NULL;
@@ -592,7 +610,7 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
         read_compression, read_limits,         read_time_zone,     read_csv,
         read_json,        read_columns,        read_merge,         read_rules,
         read_partitions,  read_commit_options, refuse_unsupported, refuse_empty,
-        read_envelope,    check_ignored};
+        read_envelope,    read_exact,          check_ignored};
     struct reader reader = {lookup, ctx, default_label, options, msg};
     const char *label = header(&reader, "label");
 
@@ -616,6 +634,42 @@ int load_options_set_zones(struct load_options *options, const struct table_zone
         err = time_zone_open_recorded(table_zones_for_requests(zones), &options->zone, msg);
     }
     return err;
+}
+
+void load_options_set_exactness(struct load_options *options, enum exactness of_table)
+{
+    if (of_table != EXACT_OFF) {
+        options->exact = MAX(options->exact, (uint8_t)of_table);
+        options->is_table_exact = true;
+        options->ignore_unknown_fields = false;
+        options->null_markers[0] = '\0';
+    }
+    if (options->exact == EXACT_OFF || options->strict_mode)
+        return;
+    options->strict_mode = true;
+    /* CSV has no other common way to write NULL, so an empty field that becomes NULL loses nothing. */
+    options->strict_allows_empty = options->format == LOAD_CSV && !options->is_sql;
+}
+
+bool load_options_stops_at_bad_row(const struct load_options *options, bool stores_rejected)
+{
+    /* A skipped change event would leave the table wrong, wherever the event is kept. */
+    if (options->is_debezium || options->commit_options.of_rejected)
+        return true;
+    return options->exact != EXACT_OFF && !stores_rejected &&
+           (options->is_table_exact || options->max_filter_ratio == 0);
+}
+
+int load_options_refuse_field(const struct load_options *options, struct slice name,
+                              struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_INVALID,
+                   LOAD_UNKNOWN_FIELD " '%.*s'; add the column to the table%s, or %s",
+                   (int)utf8_prefix_len(name.data, name.len, NAME_BYTES), (const char *)name.data,
+                   options->columns.count > 0 ? " and list it in columns" : "",
+                   options->is_table_exact
+                       ? "remove the field from the input, because the table has the property exact"
+                       : "discard the field with ignore_unknown_fields: true");
 }
 
 bool load_options_is_document(const struct load_options *options)

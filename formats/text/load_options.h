@@ -11,6 +11,7 @@
 #include "common/base/err.h"
 #include "common/base/json_path.h"
 #include "common/catalog/commit_options.h"
+#include "common/catalog/exactness.h"
 #include "common/catalog/table_zones.h"
 #include "common/types/ids.h"
 #include "common/types/time_zone.h"
@@ -36,6 +37,10 @@ enum {
     LOAD_COMMENT_MAX = 1024 /* bytes that are echoed */
 };
 
+/* Parts of the errors of an exact load, which clients match. */
+#define LOAD_UNKNOWN_FIELD "no column takes the field"
+#define LOAD_INEXACT_VALUE "cannot hold the value exactly"
+
 struct load_options {
     char label[LABEL_BYTES]; /* from the header, else default_label; may be "" with txn_id */
     char comment[LOAD_COMMENT_MAX];
@@ -52,8 +57,11 @@ struct load_options {
     struct commit_options commit_options; /* borrows `partitions` */
     double max_filter_ratio;
     bool strict_mode;
-    /* a value that would be rounded is bad, and a bad row fails the load; not a header */
-    bool is_exact;
+    uint8_t exact;              /* enum exactness; see load_options_set_exactness */
+    bool is_table_exact;        /* the table has the property `exact`, which no header relaxes */
+    bool ignore_unknown_fields; /* although the load is exact */
+    /* Comma-separated texts that an exact load reads as NULL in a column of numbers or times. */
+    char null_markers[NAME_BYTES];
     bool zero_is_auto; /* a 0 in an AUTO_INCREMENT column gets a value; not a header */
     /* Each row ends with a further field, which has a character for each column of the schema: 1
      * for RULE_COPIED, plus 2 for RULE_READ. Not a header. */
@@ -86,7 +94,7 @@ struct load_options {
     uint32_t skip_lines;
     bool named_header; /* csv_with_names or csv_with_names_and_types */
 
-    bool is_debezium; /* the header `envelope`; implies partial, strict_mode and is_exact */
+    bool is_debezium; /* the header `envelope`; implies partial and strict_mode */
     char *source_key; /* with is_debezium: comma-separated columns; owned, may be NULL */
     bool by_line;
     bool multi_line; /* by_line is only the default, so a document may span lines */
@@ -110,6 +118,24 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
  * time_zone_open_recorded(). */
 int load_options_set_zones(struct load_options *options, const struct table_zones *zones,
                            struct tg_errmsg *msg);
+/* Raises `exact` to the table's, and sets the options that it implies. Call it before building a mapping. */
+void load_options_set_exactness(struct load_options *options, enum exactness of_table);
+/* Whether a row is bad if one of its values would be changed. */
+static inline bool load_options_keeps_values(const struct load_options *options)
+{
+    return options->exact != EXACT_OFF || options->is_debezium ||
+           options->commit_options.of_rejected;
+}
+/* Whether a field that no column takes is an error. */
+static inline bool load_options_keeps_fields(const struct load_options *options)
+{
+    return options->exact != EXACT_OFF && !options->ignore_unknown_fields;
+}
+/* Whether the first bad row fails the load. With `stores_rejected`, bad messages go to another table. */
+bool load_options_stops_at_bad_row(const struct load_options *options, bool stores_rejected);
+/* Writes the error for a field that no column takes, and returns TG_INVALID. */
+int load_options_refuse_field(const struct load_options *options, struct slice name,
+                              struct tg_errmsg *msg);
 /* Whether the body is one JSON document that cannot be parsed as a stream. */
 bool load_options_is_document(const struct load_options *options);
 void load_options_close(struct load_options *options);

@@ -17,6 +17,7 @@
 #include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
 #include "common/base/log.h"
+#include "common/base/utf8.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_archive.h"
 #include "common/proto/msg_reserve.h"
@@ -502,6 +503,8 @@ static struct msg_txn_begin make_begin(const struct load *load)
     copy_text(message.table, sizeof message.table, load->request.table);
     copy_text(message.label, sizeof message.label, options->label);
     copy_text(message.user, sizeof message.user, load->request.user);
+    memcpy(message.comment, options->comment,
+           utf8_prefix_len(options->comment, strlen(options->comment), sizeof message.comment - 1));
     /* Copied rows name their partition by id, and cannot ask for it later. */
     message.all_partitions = load->state == EXTENDING || options->partitions != NULL ||
                              (load->request.copy != NULL && options->commit_options.overwrite) ||
@@ -775,11 +778,12 @@ static void complete(struct load *load)
              "end status=%s txn=%" PRIu64 " label=%s table=%s.%s rows=%" PRIu64 " filtered=%" PRIu64
              " bytes=%" PRIu64 " ms=%" PRIu64 " begin_ms=%" PRIu64 " read_ms=%" PRIu64
              " write_ms=%" PRIu64 " replica_ms=%" PRIu64
-             " slowest_participant=%u commit_ms=%" PRIu64 " leader=%" PRIu64 " message=%s",
+             " slowest_participant=%u commit_ms=%" PRIu64 " leader=%" PRIu64
+             " changed_values=%" PRIu64 " unknown_fields=%" PRIu64 " message=%s",
              load_status_name(r->status), r->txn, r->txn != 0 ? r->label : request->options->label,
              request->db, request->table, r->loaded_rows, r->filtered_rows, r->bytes, r->load_ms,
              r->begin_ms, r->read_ms, r->write_ms, r->replica_ms, r->slowest, r->commit_ms,
-             r->leader, log_quote(r->message));
+             r->leader, r->conversions.total, r->conversions.unknown, log_quote(r->message));
     if (context->history != NULL)
         load_history_add(context->history, load->pipeline.node, clock_wall_us(context->clock),
                          request, r);

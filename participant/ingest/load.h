@@ -159,7 +159,7 @@ struct load_request {
     const char *table;
     const char *user;
     const char *peer;             /* the client's address; may be NULL */
-    struct load_options *options; /* the load sets their time zones */
+    struct load_options *options; /* the load sets their time zones and exactness */
     struct load_source *source;   /* read by the worker */
     uint64_t size_hint;           /* input bytes, or 0 if unknown */
     bool is_empty;                /* the input is known to have no bytes */

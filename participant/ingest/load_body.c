@@ -445,6 +445,7 @@ static int read_files(struct load_pipeline *pipeline)
         int err = pipeline->source->next_file(pipeline->source, &file, &pipeline->msg);
 
         pipeline->log.input = file.name;
+        pipeline->tally.before_file = pipeline->tally.total;
         if (err == 0 && file.body == NULL)
             return 0;
         if (err == 0)
@@ -560,6 +561,9 @@ static int set_zones(struct load_pipeline *pipeline)
 static int prepare(struct load_pipeline *pipeline)
 {
     pipeline->now_us = clock_wall_us(pipeline->context->clock);
+    load_options_set_exactness(pipeline->request->options, pipeline->plan.schema.exact);
+    pipeline->log.stops_at_bad_row =
+        load_options_stops_at_bad_row(pipeline->options, pipeline->request->reject != NULL);
     int err = set_zones(pipeline);
 
     if (err == 0)
@@ -768,7 +772,6 @@ static int run_stages(struct load_pipeline *pipeline)
 {
     error_log_init(&pipeline->log, pipeline->context->errors);
     pipeline->log.is_probe = pipeline->on_loop; /* a bad row ends the attempt */
-    pipeline->log.is_exact = pipeline->options->is_exact;
     pipeline->log.reject = pipeline->request->reject;
     pipeline->log.reject_data = pipeline->request->data;
     pipeline->tally = (struct row_tally){.log = &pipeline->log,

@@ -37,6 +37,29 @@ static void count_rejected(bool is_rejected)
                is_rejected);
 }
 
+/* Takes the report of a load that has succeeded. */
+static void count_changes(const struct conversion_report *report)
+{
+    metric_add(metric_counter("tidegate_loads_changed_total",
+                              "successful loads that changed a value or ignored an unknown field",
+                              NULL, 0),
+               conversion_report_has_losses(report));
+    metric_add(metric_counter("tidegate_load_changed_values_total",
+                              "values that successful loads rounded, truncated or stored as NULL",
+                              NULL, 0),
+               report->total);
+    metric_add(metric_counter("tidegate_load_unknown_fields_total",
+                              "values that successful loads ignored because no column takes them",
+                              NULL, 0),
+               report->unknown);
+}
+
+static bool has_stored_changes(const struct load_result *result)
+{
+    return (result->status == LOAD_SUCCESS || result->status == LOAD_PUBLISH_TIMEOUT) &&
+           conversion_report_has_losses(&result->conversions);
+}
+
 /* A load that was denied access has no error code. */
 static bool is_request_at_fault(int err)
 {
@@ -46,6 +69,7 @@ static bool is_request_at_fault(int err)
 void load_metrics_init(void)
 {
     count_rejected(false);
+    count_changes(&(struct conversion_report){0});
     count_small(false, false);
     for (enum load_status status = LOAD_SUCCESS; status <= LOAD_UNKNOWN; status++)
         count_loads(status, 0, 0, 0);
@@ -56,12 +80,37 @@ void load_metrics_add(const struct load_result *result)
     count_loads(result->status, 1, result->loaded_rows, result->bytes);
     count_rejected(result->status == LOAD_FAIL && is_request_at_fault(result->err));
     count_small(result->on_loop, result->leased);
+    if (has_stored_changes(result))
+        count_changes(&result->conversions);
+}
+
+static bool has_only_changes(const struct load_error *error)
+{
+    return error->filtered_rows == 0 && (error->changed_values > 0 || error->unknown_fields > 0);
+}
+
+/* Returns a free entry, or else the oldest. A writer that changes values in every load must not displace all
+ * failures, so once such loads hold half of the entries, the oldest of those is taken. */
+static struct load_error *take_entry(struct load_history *history)
+{
+    struct load_error *oldest = history->errors, *oldest_change = NULL;
+    uint32_t changes = 0;
+
+    if (history->error_count++ < LOAD_ERRORS_MAX)
+        return &history->errors[history->error_count - 1];
+    for (struct load_error *e = history->errors; e < history->errors + LOAD_ERRORS_MAX; e++) {
+        if (e->time_us < oldest->time_us)
+            oldest = e;
+        if (has_only_changes(e) && (changes++ == 0 || e->time_us < oldest_change->time_us))
+            oldest_change = e;
+    }
+    return changes >= LOAD_ERRORS_MAX / 2 ? oldest_change : oldest;
 }
 
 static void add_error(struct load_history *history, node_id node, uint64_t now_us,
                       const struct load_request *request, const struct load_result *result)
 {
-    struct load_error *error = &history->errors[history->error_count++ % LOAD_ERRORS_MAX];
+    struct load_error *error = take_entry(history);
 
     history->last_error_us = MAX(now_us, history->last_error_us + 1);
     *error = (struct load_error){.node = node,
@@ -77,6 +126,14 @@ static void add_error(struct load_history *history, node_id node, uint64_t now_u
     COPY_TEXT(error->status, load_status_name(result->status));
     COPY_TEXT(error->message, result->message);
     COPY_TEXT(error->error_file, result->error_file);
+    if (has_stored_changes(result)) {
+        struct tg_errmsg changes;
+
+        conversion_report_describe(&result->conversions, &changes);
+        COPY_TEXT(error->message, changes.text);
+        error->changed_values = result->conversions.total;
+        error->unknown_fields = result->conversions.unknown;
+    }
 }
 
 static struct load_interval *interval_at(struct load_interval *ring, uint64_t now_us)
@@ -121,7 +178,7 @@ void load_history_add(struct load_history *history, node_id node, uint64_t now_u
         load_interval_merge(interval, &one);
         load_interval_add_latency(interval, result->load_ms);
     }
-    if (failed || result->filtered_rows > 0)
+    if (failed || result->filtered_rows > 0 || has_stored_changes(result))
         add_error(history, node, now_us, request, result);
 }
 

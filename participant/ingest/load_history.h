@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The recent work of this node, in memory: an hour of statistics of loads and reads, and the last
- * loads that failed or filtered rows. Coordinators combine those of all nodes on request. Not
+ * loads that failed, filtered rows or changed values. Coordinators combine those of all nodes on request. Not
  * thread-safe. */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_HISTORY_H
 #define TG_PARTICIPANT_INGEST_LOAD_HISTORY_H
@@ -10,7 +10,7 @@
 struct load_request;
 struct load_result;
 
-/* Three ring buffers. Zeroed is empty. */
+/* The intervals are ring buffers. Zeroed is empty. */
 struct load_history {
     struct load_interval intervals[LOAD_INTERVALS];
     struct load_interval reads[LOAD_INTERVALS];

@@ -116,6 +116,7 @@ bool load_preview_run(struct load_preview *preview, struct slice body)
         (struct partitioner){.plan = &s.plan, .log = &s.log, .fetch = refuse_fetch, .ctx = preview};
     auto_values_init(&s.tally.auto_values, &table->schema, preview->auto_first, AUTO_VALUES_END);
     s.tally.auto_values.own = preview->options->own_keys;
+    load_options_set_exactness(preview->options, table->schema.exact);
     const bool is_known =
         load_options_set_zones(preview->options, &table->zones, &s.msg) == 0 &&
         row_mapping_build(&table->schema, preview->options, preview->now_us, &s.mapping, &s.msg) ==

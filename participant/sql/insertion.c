@@ -183,6 +183,11 @@ bool insertion_start(struct insertion *in)
     const char *unique = duplicates != SQL_DUPLICATES_AS_TABLE ? unenforced_unique(in) : NULL;
     struct row_sink_options *o = &in->options;
 
+    if (in->schema->exact != EXACT_OFF) { /* the table's rule overrides the session's */
+        o->lenient = false;
+        o->max_filter_ratio = 0;
+        in->ctx->refuses_losses |= in->insert->source == SQL_INSERT_QUERY;
+    }
     o->generates_for_zero &= declared_dialect(in->schema) == TABLE_DIALECT_MYSQL;
     if (unique != NULL)
         sql_fail(in->ctx, TG_UNSUPPORTED,

@@ -173,7 +173,7 @@ static int store_rejected(void *data, txn_id txn, struct tg_errmsg *msg)
     int err = load_options_parse(rejected_header, NULL, "", &options, msg);
     options.join = txn;
     options.timeout_ms = BATCH_GRACE_SECONDS * 1000;
-    options.strict_mode = options.is_exact = options.commit_options.of_rejected = true;
+    options.strict_mode = options.commit_options.of_rejected = true;
     if (err == 0)
         run_load(&call);
     load_options_close(&options);
@@ -218,7 +218,7 @@ int task_load(struct task *task, struct load_request request, struct tg_errmsg *
         return 0;
     }
     if (result->input_err == TG_DATA_QUALITY && result->first_error[0] != '\0' &&
-        !task->options.is_exact)
+        !load_options_stops_at_bad_row(&task->options, request.reject != NULL))
         return tg_fail(msg, TG_DATA_QUALITY, "%s; first error: %s", result->message,
                        result->first_error);
     /* Back-pressure acts before the input is read. This is a limit that the rows themselves exceed. */

@@ -203,6 +203,12 @@ struct expr_loss {
     const struct expr *origin; /* the cast or call */
 };
 
+/* Whether the loss is only a rounded fraction of a number or of a second. */
+bool expr_loss_is_rounding(struct expr_loss loss);
+/* Returns what to assign to a column of `type` so that each lost digit is an EXPR_LOSS_DIGITS. The
+ * conversion of a number to FLOAT or DOUBLE does not otherwise examine the fraction. */
+struct expr *expr_for_exact(struct expr_program *p, struct expr *value, struct column_type type);
+
 /* Call it before binding; otherwise only EXPR_LOSS_VALUE is found. With `strict`, text from the inputs
  * is read as with type_rules.strict. */
 void expr_program_track_losses(struct expr_program *p, bool strict);

@@ -116,6 +116,30 @@ struct expr_loss expr_find_loss(struct expr *e, uint32_t row)
     return trace(e, row);
 }
 
+bool expr_loss_is_rounding(struct expr_loss loss)
+{
+    const struct expr *e = loss.origin;
+
+    if (loss.kind != EXPR_LOSS_DIGITS || type_is_bytes(e->type))
+        return false;
+    const void *value = vector_fixed(e->column, loss.row);
+    /* Text with an offset may have lost which of two equal local times it meant. */
+    if (e->type.kind == TYPE_DATETIME && type_is_bytes(e->args[0]->type) &&
+        e->program->env.zone != NULL &&
+        expr_time_repeats(e->program->env.zone, (int64_t)expr_at(e, loss.row).i))
+        return false;
+    return type_rounds_fraction(e->type, value);
+}
+
+struct expr *expr_for_exact(struct expr_program *p, struct expr *value, struct column_type type)
+{
+    const bool may_round = value != NULL && expr_class_of(type) == CLASS_REAL &&
+                           (value->type.kind == TYPE_DECIMAL ||
+                            (value->type.kind == TYPE_DOUBLE && type.kind == TYPE_FLOAT));
+
+    return may_round ? expr_cast(p, value, EXPR_TYPE(STRING)) : value;
+}
+
 static struct slice text_of(const struct expr *e, uint32_t row, char scratch[TYPE_TEXT_MAX])
 {
     const uint32_t at = e->is_constant ? 0 : row;

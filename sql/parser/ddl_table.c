@@ -71,6 +71,21 @@ static void set_sequence(struct sql_lexer *lexer, struct statement *stmt, const 
         memcpy(stmt->sequence_column, stmt->schema.columns[index].name, NAME_BYTES);
 }
 
+static void set_exact(struct sql_lexer *lexer, struct statement *stmt, const char *value)
+{
+    const bool alters = stmt->kind == STATEMENT_ALTER_TABLE;
+
+    stmt->change.sets_exact = alters;
+    if (!exactness_parse(value, alters ? &stmt->change.exact : &stmt->schema.exact))
+        sql_lexer_fail_at(lexer, TG_INVALID, "exact must be " EXACTNESS_CHOICES);
+}
+
+static bool is_schema_property(const char *name)
+{
+    return strncasecmp(name, ROW_TTL_PREFIX, strlen(ROW_TTL_PREFIX)) == 0 ||
+           strcasecmp(name, "exact") == 0;
+}
+
 static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const char *name,
                           const char *value)
 {
@@ -81,6 +96,8 @@ static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const
         set_clustering(lexer, stmt, value);
     } else if (strcasecmp(name, "retention_versions") == 0) {
         stmt->retention_versions = parse_count(lexer, name, value, 1);
+    } else if (strcasecmp(name, "exact") == 0) {
+        set_exact(lexer, stmt, value);
     } else if (ddl_tuning_is_property(name)) {
         ddl_no_effect(stmt, "%s", name);
     } else if (strcasecmp(name, DDL_BLOOM_PROPERTY) == 0) {
@@ -111,8 +128,8 @@ static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const
         return sql_lexer_fail_at(
             lexer, TG_UNSUPPORTED,
             "property '%s' cannot be changed; ALTER TABLE sets bloom_filter_columns, "
-            "clustering_loads, replication_num, retention_seconds, retention_versions, row_ttl.* "
-            "and dynamic_partition.*",
+            "clustering_loads, exact, replication_num, retention_seconds, retention_versions, "
+            "row_ttl.* and dynamic_partition.*",
             name);
     } else if (strcasecmp(name, "write_quorum") == 0) {
         if (strcasecmp(value, "majority") != 0 && strcasecmp(value, "all") != 0)
@@ -162,7 +179,7 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct statement *stmt)
     char *name = NULL;
     char *value = NULL;
     struct properties seen = {0};
-    bool only_ttl = true;
+    bool only_schema = true;
     uint32_t effective = 0;
 
     sql_lexer_expect(lexer, "(");
@@ -173,7 +190,7 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct statement *stmt)
         if (lexer->err == 0 && sql_lexer_string(lexer, "a property value in quotes", &value) == 0) {
             struct sql_token next = lexer->token;
 
-            only_ttl = only_ttl && strncasecmp(name, ROW_TTL_PREFIX, strlen(ROW_TTL_PREFIX)) == 0;
+            only_schema = only_schema && is_schema_property(name);
             lexer->token = start; /* errors point at the name */
             check_repetition(lexer, &seen, name, value);
             if (lexer->err == 0 && apply_property(lexer, stmt, name, value) == 0)
@@ -187,12 +204,12 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct statement *stmt)
     free(value);
     record_close(properties_record, &seen);
     if (lexer->err == 0 && stmt->kind == STATEMENT_ALTER_TABLE &&
-        row_ttl_is_given(&stmt->change.ttl)) {
+        (row_ttl_is_given(&stmt->change.ttl) || stmt->change.sets_exact)) {
         stmt->kind = STATEMENT_ALTER_COLUMNS;
-        if (!only_ttl)
-            return sql_lexer_fail_at(
-                lexer, TG_UNSUPPORTED,
-                "row_ttl.* changes the schema; set other properties separately");
+        if (!only_schema)
+            return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                                     "%s changes the schema; set other properties separately",
+                                     stmt->change.sets_exact ? "exact" : "row_ttl.*");
     }
     if (stmt->kind == STATEMENT_ALTER_TABLE && stmt->index[0] != '\0') {
         stmt->kind = STATEMENT_SET_BLOOM_FILTERS;

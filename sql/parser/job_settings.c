@@ -418,7 +418,7 @@ static bool is_valid_position(const struct job_cursor *cursor)
 static bool is_well_formed(const struct job *job)
 {
     const struct job_limits *limits = &job->limits;
-    bool is_valid = txn_label_is_valid(job->name) && limits->error_ratio <= JOB_RATIO_ONE;
+    bool is_valid = txn_label_is_plain(job->name) && limits->error_ratio <= JOB_RATIO_ONE;
 
     if (job->kind == EXPORT_JOB)
         return is_valid && job->target_count == 1 && job->cursor_count == 0 &&

@@ -48,7 +48,7 @@ static int parse_job_name(struct sql_lexer *lexer, struct statement *stmt)
         memcpy(stmt->db, name, NAME_BYTES);
         sql_lexer_name(lexer, "a job name or label", name, LABEL_BYTES);
     }
-    if (!txn_label_is_valid(name))
+    if (!txn_label_is_plain(name))
         sql_lexer_fail_at(lexer, TG_INVALID, "a job name or label must match [-_A-Za-z0-9:]+");
     return lexer->err;
 }

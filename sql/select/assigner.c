@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/utf8.h"
 #include "common/catalog/column_time.h"
 #include "common/catalog/declared_type.h"
 #include "common/types/type_binary.h"
@@ -175,15 +176,19 @@ static bool is_integer(struct column_type type)
     return type.kind != TYPE_DECIMAL && type.kind != TYPE_BOOLEAN && type_is_exact_number(type);
 }
 
-/* A cast to an integer truncates, where MySQL rounds. Text with a fraction is refused instead. */
-static struct expr *convert(struct expr_program *p, struct sql_builder *b, struct expr *value,
+/* A cast to an integer truncates, where MySQL rounds. Text with a fraction is refused instead, and
+ * so is any fraction for an exact table. */
+static struct expr *convert(const struct assigner *a, struct sql_builder *b, struct expr *value,
                             const struct schema_column *column)
 {
+    struct expr_program *p = a->projection.program;
     const struct column_type from = expr_type(value);
     const bool has_fraction =
         from.kind == TYPE_DECIMAL || from.kind == TYPE_FLOAT || from.kind == TYPE_DOUBLE;
 
-    if (is_integer(column->type) && has_fraction) {
+    if (a->schema->exact != EXACT_OFF) {
+        value = expr_for_exact(p, value, column->type);
+    } else if (is_integer(column->type) && has_fraction) {
         const struct sql_node *round =
             sql_node_call(b, "round", sql_node_new(b, SQL_NODE_COLUMN, "value"), NULL);
 
@@ -216,7 +221,7 @@ static void assign(struct assigner *a, struct sql_builder *b, uint32_t at,
     if (a->values[at] == NULL)
         a->targets[a->target_count++] = at;
     a->values[at] =
-        value != NULL ? expr_add_zones(convert(p, b, value, column), expr_zones(value)) : NULL;
+        value != NULL ? expr_add_zones(convert(a, b, value, column), expr_zones(value)) : NULL;
     sql_check(a->ctx, b->lexer.err);
     sql_check_program(a->ctx, p);
 }
@@ -302,6 +307,23 @@ static void name_fault(struct assigner *a)
                               a->schema->columns[a->targets[i]].name);
 }
 
+/* Applies the table property `exact` to a value that a conversion has rounded or truncated. */
+static void check_exact(struct assigner *a, uint32_t at, struct expr_loss loss)
+{
+    const uint8_t exact = a->schema->exact;
+    char scratch[TYPE_TEXT_MAX];
+
+    if (exact == EXACT_OFF || (exact == EXACT_ALLOW_ROUNDING && expr_loss_is_rounding(loss)))
+        return;
+    const struct slice text = expr_loss_input(loss, scratch);
+    sql_fail(
+        a->ctx, TG_DATA_QUALITY,
+        "nothing was written: column '%s' cannot hold the value %.*s exactly, and the table has "
+        "the property exact; round the value in the statement, or change the column's type",
+        a->schema->columns[at].name, (int)utf8_prefix_len(text.data, text.len, TYPE_TEXT_MAX),
+        (const char *)text.data);
+}
+
 static void check_losses(struct assigner *a, uint32_t at, uint32_t count)
 {
     for (uint32_t row = 0; expr_has_losses(a->values[at]) && row < count && a->ctx->err == 0;
@@ -310,6 +332,8 @@ static void check_losses(struct assigner *a, uint32_t at, uint32_t count)
         struct buf reason = BUF_INIT;
 
         a->rounded += loss.kind == EXPR_LOSS_DIGITS;
+        if (loss.kind == EXPR_LOSS_DIGITS)
+            check_exact(a, at, loss);
         if (loss.kind != EXPR_LOSS_VALUE)
             continue;
         expr_loss_print(loss, &reason);
@@ -394,7 +418,9 @@ bool assigner_run(struct assigner *a, const struct vector *columns, uint32_t beg
             sql_check_timestamps(a->ctx, type.column, &results->columns[i], count);
         if (a->needs_shift[at])
             shift_times(a, at, &results->columns[i], count);
-        if (type.kind == DECLARED_TIME || type.column->is_normalized)
+        /* For an exact table, the load must see the digits that FLOAT(m,d) would drop. */
+        const bool keeps_digits = a->schema->exact != EXACT_OFF && results->columns[i].width > 0;
+        if ((type.kind == DECLARED_TIME || type.column->is_normalized) && !keeps_digits)
             normalize_values(a, at, &results->columns[i]);
         for (uint32_t row = 0; row < count && a->ctx->err == 0; row++)
             if ((i < a->named_count || differs[row]) &&

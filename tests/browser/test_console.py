@@ -205,6 +205,18 @@ def test_rows_without_a_key_order(c, console):
     expect(page.locator(".rows td")).to_have_text(["100:00:00"])
 
 
+def test_load_that_changed_a_value_is_listed(c, console):
+    c.create_table("rounded", "k INT, v INT")
+    c.load_ok("rounded", "1\t2.75\n", {"label": "lossy", "comment": "the nightly run"})
+    page = console(c, "#/failed-loads")
+    sees(page, "Values changed")
+    click(page, "lossy")
+    sees(page, 'column v: 1 value rounded, such as "2.75"')
+    page.goto("/ui#/tables/d/rounded")
+    click(page, "lossy")
+    sees(page, "the nightly run")
+
+
 def test_values_are_exact_and_inert(c, console):
     columns = "k BIGINT, `2` LARGEINT, `1` DECIMAL(38,10), __proto__ JSON, _op STRING, "
     c.create_table("x", columns + f"`<b>` STRING DEFAULT '{HOSTILE}' COMMENT '{HOSTILE}', n STRING")

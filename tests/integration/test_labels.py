@@ -307,3 +307,21 @@ def test_option_frees_labels_earlier(cluster):
     aging.advance(2)
     c.load_ok("t", b"2\n", {"label": "monday"})
     assert c.leader().metric("tidegate_label_history_seconds") <= 86400
+
+
+def test_label_and_comment_name_a_run(cluster, tmp_path):
+    c = start(cluster)
+    label = "scheduled__2026-01-03T00:00:00+00:00"
+    comment = b"\xff" + "é".encode() * 300
+    c.load_ok("t", b"1\n", {"label": label, "comment": comment.decode("latin1")})
+    assert_finished(c, "t", label)
+    for text in label, label.replace("+", "%2B"):
+        assert c.load_state(text) == "VISIBLE"
+        (instant,) = c.status(f"/api/d/t/_timeline?label={text}")["instants"]
+        assert (instant["label"], instant["comment"]) == (label, "?" + "é" * 127)
+
+    (path := tmp_path / "rows").write_text("2\n")
+    command = "tidegate", "load", "--url", c.address(), "d.t", path, "--label=a+b"
+    tide.run(*command, "-H", "comment: the nightly run")
+    assert "Already used" in tide.run(*command)
+    assert '"the nightly run"' in tide.run("tidegate", "timeline", "--url", c.address(), "d.t")

@@ -223,18 +223,18 @@ def test_keys_stay_different(tool):
 
 
 @pytest.mark.parametrize("kind", ["JSON", "VARIANT"])
-def test_strict_refuses_a_string_that_would_be_parsed(tool, kind):
+def test_refuses_a_string_that_would_be_parsed(tool, kind):
     def lines(values):
         return "".join(json.dumps({"k": k, "v": v}) + "\n" for k, v in enumerate(values))
 
     tool.c.sql("CREATE DATABASE d")
     tool.c.sql(f"CREATE TABLE d.t (k INT, v {kind}) UNIQUE KEY(k)")
     strings, kept = ["12", "null", "true", "[1]"], [12, True, [1], "abc", "", {"a": "1"}]
-    assert "column v: 4 values parsed" in tool.load("t", lines(strings), "--strict", status=1)
+    assert "would parse the JSON text" in tool.load("t", lines(strings), status=1)
     assert tool.rows("t") == []
     tool.load("t", lines(kept), "--strict")
     assert [v for _, v in tool.rows("t")] == kept
-    assert "column v: 4 values parsed" in tool.load("t", lines(strings))
+    assert "column v: 4 values parsed" in tool.load("t", lines(strings), "--lenient")
     assert [v for _, v in tool.rows("t")][:4] == [12, None, True, [1]]
 
 
@@ -258,7 +258,7 @@ def test_inferred_types_hold_their_values(tool):
     assert "keeps apart" in tool.load("u", '{"k":1,"v":true}{"k":2,"v":"1"}', "--create", status=1)
     assert "`v` JSON" in tool.load("unsorted", '{"v":true}{"v":1}', "--create")
     assert "v twice" in tool.load("u", '{"v":1,"v":2}', "--create", "--strict", status=1)
-    assert "v twice" in tool.load("j", '{"v":1,"v":2}')
+    assert "v twice" in tool.load("j", '{"v":1,"v":2}', "--lenient")
     assert "holds at most" in tool.load("u", f"k,v\n1,{'x' * 1100000}\n", "--create", status=1)
 
 
@@ -317,11 +317,11 @@ def test_empty_fields_are_null_in_expressions_and_generated_keys(tool):
     tool.c.sql("CREATE DATABASE d")
     tool.c.create_table("t", "k BIGINT NOT NULL AUTO_INCREMENT, v INT", "UNIQUE")
     for value in "cast(a AS INT)", "a * 100 + b", "year(a)":
-        flags = "--strict", "--first-line=data", f"--columns=k,a,b,v={value}"
+        flags = "--ignore-unknown", "--first-line=data", f"--columns=k,a,b,v={value}"
         assert "warning" not in tool.load("t", "100,,1\n", *flags)
         tool.load("t", "100,,1\n", *flags, "-Hstrict_mode:true", status=1)
     for columns in "k,a,b,v=a+b", "k,a,b,v=cast(concat(ifnull(a+0,1),b) AS INT)", "a,k,v,k=k+0":
-        flags = "--strict", "--first-line=data", f"--columns={columns}"
+        flags = "--ignore-unknown", "--first-line=data", f"--columns={columns}"
         body = "1,,1\n" if columns.startswith("a") else "1,,x\n"
         assert "could not compute" in tool.load("t", body, *flags, status=1)
     assert tool.rows("t") == [[100, None]]
@@ -370,7 +370,7 @@ def test_no_flag_is_ignored_silently(tool):
         ["--skip-lines=1"],
         ["--header-lines=2"],
         ["--encoding=latin1"],
-        ["--ignore-unknown", "--columns=id"],
+        ["--ignore-unknown", "--columns=id", "--lenient"],
     ]:
         output = tool.load("t", '\ufeff{"id":2}', "--dry-run", flag, *others)
         assert f"warning: {flag.split('=')[0]} has no effect" in output
@@ -476,7 +476,7 @@ def test_nothing_is_lost_silently(tool):
     tool.c.create_table("t", "k INT, s VARCHAR(2), p DECIMAL(5,1)")
     lossy = "1,abc,n/a\n2,ab,1.25\n3,,\n4,ab,?\n9,abc,x\n"
     for content, flags, message in [
-        (lossy, ["--strict"], "nothing was loaded"),
+        (lossy, [], "nothing was loaded"),
         ("k,s,q\n1,a,2\n", [], 'no column "q"'),
         ("x,y,z\n1,a,2\n", [], "--first-line"),
         ('{"k":1}\n' * 150000 + '{"q":2}', [], 'no column "q"'),
@@ -488,7 +488,9 @@ def test_nothing_is_lost_silently(tool):
         assert message in tool.load("t", content, *flags, status=1)
     tool.load("t", lossy, "--dry-run")
     assert tool.rows("t") == []
-    assert sorted(re.findall("column (.*)", tool.load("t", lossy, "--where", "k < 9"))) == [
+    assert sorted(
+        re.findall("column (.*)", tool.load("t", lossy, "--lenient", "--where", "k < 9"))
+    ) == [
         'p: 1 value rounded, such as "1.25"',
         'p: 2 values became NULL, such as "n/a"',
         's: 1 value truncated, such as "abc"',

@@ -310,6 +310,24 @@ def test_rolling_upgrade(release, cluster, s3, broker, tmp_path):
     assert c.sql("SHOW AUDIT LIMIT 10000")["data"][-len(audit) :] == audit
 
 
+def test_exact_load_is_never_left_to_an_old_participant(release, cluster, tmp_path):
+    c = cluster(1, 1, programs=release)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, v INT")
+    (path := tmp_path / "rows.csv").write_text("k,v\n1,2.75\n")
+    output = tide.run("tidegate", "load", "--url", c.address(), "d.t", path, status=1)
+    assert "earlier release" in output
+
+    (coordinator,) = c.coordinators
+    coordinator.stop()
+    coordinator.programs = tide.BIN
+    coordinator.start()
+    c.wait_ready()
+    assert "would ignore the header" in str(c.load("t", "1\t2.75", {"exact": "true"}))
+    assert tide.request(c.address(), "POST", "/api/d/t/_load?exact=true", "1\t2.75").status == 400
+    assert c.scan("t") == []
+
+
 def test_jobs_on_a_new_participant_report_to_an_old_leader(release, cluster, s3, broker):
     """The loads round a key, so their reports count a changed value."""
     c = cluster(1, 1, programs=release)

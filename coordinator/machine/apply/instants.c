@@ -14,8 +14,12 @@ static void append(struct state *state, db_id db, struct instant *instant, bool 
         return;
     struct buf bytes = BUF_INIT;
     record_encode(instant_record, instant, &bytes);
-    while (bytes.len > TIMELINE_PAGE_BYTES && instant->partition_count > 0) {
-        instant->partition_count--;
+    while (bytes.len > TIMELINE_PAGE_BYTES &&
+           (instant->partition_count > 0 || instant->comment[0] != '\0')) {
+        if (instant->partition_count > 0)
+            instant->partition_count--;
+        else
+            instant->comment[0] = '\0';
         buf_clear(&bytes);
         record_encode(instant_record, instant, &bytes);
     }

@@ -140,6 +140,10 @@ void instant_of_txn(const struct catalog *catalog, const struct txn *txn, uint32
     memcpy(instant->user, txn->user, strnlen(txn->user, NAME_BYTES - 1));
     if (txn->reason != NULL)
         memcpy(instant->reason, txn->reason, strnlen(txn->reason, INSTANT_REASON_BYTES - 1));
+    for (uint32_t i = 0; i < txn->load_count && instant->comment[0] == '\0'; i++)
+        if (txn->loads[i].commit_options.comment != NULL)
+            snprintf(instant->comment, sizeof instant->comment, "%s",
+                     txn->loads[i].commit_options.comment);
     for (uint32_t i = 0; i < instant->table_count; i++) {
         struct instant_table *entry = &instant->tables[i];
 

@@ -90,7 +90,8 @@ enum {
     F(ADDED(ARRAY(RECORD(instant_partition), partition_count, INSTANT_PARTITIONS_MAX)), \
       partitions)                                                                       \
     F(SINCE(2, RECORD(audit_note)), note)                                               \
-    F(SINCE(3, UINT(uint32_t)), tables_left_off)
+    F(SINCE(3, UINT(uint32_t)), tables_left_off)                                        \
+    F(SINCE(4, CHARS(COMMIT_COMMENT_MAX + 1)), comment) /* of the first load that has one */
 RECORD_DECLARE(instant, INSTANT_FIELDS);
 
 /* Describes an unfinished transaction in its current state. Partitions are listed from the commit

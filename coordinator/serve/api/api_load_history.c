@@ -249,6 +249,8 @@ static void print_errors(const struct history_call *call, struct json_writer *ou
         json_member_str(out, "message", error->message);
         json_member_uint(out, "total_rows", error->total_rows);
         json_member_uint(out, "filtered_rows", error->filtered_rows);
+        json_member_uint(out, "changed_values", error->changed_values);
+        json_member_uint(out, "unknown_fields", error->unknown_fields);
         if (error->error_file[0] != '\0')
             json_member_str(out, "error_file", error->error_file);
         json_writer_object_end(out);

@@ -215,6 +215,8 @@ static void print_instant(const struct state *state, const struct instant *insta
         json_member_uint(out, "reverted_version", instant->tables[0].parent);
     print_str_or_null(out, "label", instant->label);
     print_str_or_null(out, "user", instant->user);
+    if (instant->comment[0] != '\0')
+        json_member_str(out, "comment", instant->comment);
     if (instant->txn != 0) {
         json_member_str(out, "transaction_state",
                         txn_state_name((enum txn_state)instant->txn_state));

@@ -257,6 +257,8 @@ void table_text_print_properties(const struct table *table, struct buf *out)
     if (table->schema.dialect != TABLE_DIALECT_IMPLIED)
         buf_printf(out, ",\n\"dialect\" = \"%s\"",
                    table->schema.dialect == TABLE_DIALECT_MYSQL ? "mysql" : "doris");
+    if (table->schema.exact != EXACT_OFF)
+        buf_printf(out, ",\n\"exact\" = \"%s\"", exactness_name(table->schema.exact));
     print_ttl(table, out);
     if (table->retention.clustering_loads == CLUSTERING_OFF)
         buf_append_str(out, ",\n\"clustering_loads\" = \"off\"");

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Recent loads that failed or filtered rows, and those rows.
+// Recent loads that failed, filtered rows or changed values, and their bad rows.
 import { missingNotice } from "./charts.js";
 import { badge, card, empty, facts, footer, grid, h, heading, link, notice } from "./dom.js";
 import { count, exactTime, message, plural, time } from "./format.js";
@@ -10,14 +10,16 @@ import { pageHref } from "./url.js";
 
 const loadId = (load) => `${load.participant}-${load.time_us}`;
 const succeeded = (load) => load.status === "success" || load.status === "publish_timeout";
+const hasChanges = (load) => load.changed_values > 0 || load.unknown_fields > 0;
 
 function outcome(load) {
+  if (succeeded(load) && load.filtered_rows === 0) return badge("warn", "Values changed");
   if (succeeded(load)) return badge("warn", "Rows filtered");
   return load.status === "unknown" ? badge("warn", "Unknown") : badge("bad", "Failed");
 }
 
 const explanation = (load) =>
-  succeeded(load) ? "Loaded without its bad rows." : message(load.message);
+  succeeded(load) && !hasChanges(load) ? "Loaded without its bad rows." : message(load.message);
 
 const loadLink = (load, text) => link(pageHref(["failed-loads"], { load: loadId(load) }), text);
 
@@ -40,7 +42,12 @@ export async function badRowsNotice(api, { db, table }, txn) {
 }
 
 async function badRows(api, load) {
-  if (load.filtered_rows === 0) return empty("No bad rows", "The load failed for another reason.");
+  if (load.filtered_rows === 0) {
+    const hint = succeeded(load)
+      ? "To refuse such loads, give the table the property exact."
+      : "The load failed for another reason.";
+    return empty("No bad rows", hint);
+  }
   if (!load.error_file) return empty("Not available", "The participant did not store the rows.");
   let log;
   try {
@@ -74,6 +81,8 @@ async function details(view) {
     Transaction: load.txn > 0 && load.txn,
     Participant: load.participant,
     "Bad rows": `${count(load.filtered_rows)} of ${count(load.total_rows)}`,
+    "Changed values": load.changed_values > 0 && count(load.changed_values),
+    "Values of unknown fields": load.unknown_fields > 0 && count(load.unknown_fields),
   });
   const tone = succeeded(load) ? "warn" : "bad";
   return [
@@ -93,7 +102,7 @@ async function list(view) {
     result.loads.length === 0
       ? empty(
           "No recent failures",
-          "Loads that fail or filter rows appear here with their bad rows.",
+          "Loads that fail, filter rows or change values appear here.",
         )
       : pagedGrid(view, result.loads, { columns: COLUMNS, text }),
   ];

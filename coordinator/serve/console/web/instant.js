@@ -17,6 +17,7 @@ function instantFacts(instant) {
   const others = partition_count - names?.length;
   return facts({
     Label: instant.label,
+    Comment: instant.comment,
     User: instant.user,
     Transaction: txn && `${txn} (${instant.transaction_state})`,
     Requested: exactTime(instant.requested_us),

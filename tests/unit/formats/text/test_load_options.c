@@ -154,7 +154,7 @@ static void test_error_messages(void **state)
     static const struct {
         const char *name, *value, *message;
     } CASES[] = {
-        {"label", "a b", "Label format error. regex: ^[-_A-Za-z0-9:]{1,128}$, label: a b"},
+        {"label", "a b", "Label format error. regex: ^[-_A-Za-z0-9:+]{1,128}$, label: a b"},
         {"format", "orc", "unknown data format, format=orc"},
         {"column_separator", "\\x", "Hex str is empty"},
         {"column_separator", "\\x0g", "Hex str format error"},

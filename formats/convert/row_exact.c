@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The checks of an exact load that the conversion of a single value does not make. */
+#include "formats/convert/row_exact.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/ascii.h"
+#include "common/base/memory_account.h"
+#include "common/base/utf8.h"
+#include "common/types/type_convert.h"
+#include "formats/convert/row_fields.h"
+#include "formats/text/csv_row.h"
+
+static struct slice trim_spaces(struct slice text)
+{
+    for (; text.len > 0 && text.data[0] == ' '; text.len--)
+        text.data++;
+    while (text.len > 0 && text.data[text.len - 1] == ' ')
+        text.len--;
+    return text;
+}
+
+/* ---- Values ---- */
+
+/* SQL rounds a number for an integer column, but such a column keeps no digit of a fraction. */
+static bool has_fractions(const struct row_target *target)
+{
+    const uint8_t kind = target->type.kind;
+
+    return kind == TYPE_FLOAT || kind == TYPE_DOUBLE || kind == TYPE_DECIMAL ||
+           kind == TYPE_DATETIME || type_is_nested(target->type) ||
+           target->declared.kind == DECLARED_TIME;
+}
+
+enum drop row_exact_judge(const struct row_converter *c, const struct row_target *target,
+                          uint8_t bad)
+{
+    const struct load_options *options = c->options;
+
+    if (bad == BAD_MARKER)
+        return DROP_NONE;
+    if (bad != CONVERT_BAD_ROUNDED || !has_fractions(target) || options->exact == EXACT_OFF ||
+        options->is_debezium)
+        return DROP_INEXACT;
+    return options->exact == EXACT_ALLOW_ROUNDING ? DROP_NONE : DROP_ROUNDED;
+}
+
+void row_exact_accept_markers(struct row_converter *c, const struct field_rows *rows,
+                              uint32_t index)
+{
+    const char *markers = c->options->null_markers;
+
+    if (c->options->exact == EXACT_OFF || markers[0] == '\0' || c->columns[index].width == 0)
+        return;
+    for (uint32_t r = 0; r < rows->rows; r++) {
+        if (c->bad[r] != CONVERT_BAD_VALUE || !vector_is_null(&c->columns[index], r))
+            continue;
+        const struct slice text = field_text(c, rows, r, c->mapping->targets[index].field);
+        const struct slice word = trim_spaces(text);
+
+        /* Empty fields have options of their own, but padding may be all that a field has. */
+        if (word.len > 0 ? ascii_list_has(markers, ',', word) : text.len > 0)
+            c->bad[r] = BAD_MARKER;
+    }
+}
+
+bool row_exact_check_changes(struct row_converter *c, const struct field_rows *rows)
+{
+    bool any = false;
+
+    for (uint32_t i = 0; c->options->exact != EXACT_OFF && i < rows->change_count; i++) {
+        const struct field_change *change = &rows->changes[i];
+
+        if (c->dropped[change->row] == DROP_NONE && is_loss(c, change)) {
+            c->dropped[change->row] = DROP_READ;
+            c->dropped_column[change->row] = 0;
+            any = true;
+        }
+    }
+    return any;
+}
+
+/* ---- The header of CSV ---- */
+
+/* The header `columns` may give the fields other names than the file does. Then only a name that is the
+ * load's for another position, at which the file has something else, shows a mistake. */
+static bool is_misplaced(const struct row_converter *c, const struct slice *names, uint32_t count,
+                         uint32_t at)
+{
+    const struct row_field *fields = c->mapping->fields;
+
+    if (ascii_equal_nocase(names[at], fields[at].name))
+        return false;
+    for (uint32_t i = 0; i < count; i++)
+        if (ascii_equal_nocase(names[at], fields[i].name) &&
+            !ascii_equal_nocase(names[i], fields[i].name))
+            return true;
+    return c->options->columns.count == 0;
+}
+
+static void check_names(struct row_converter *c, const struct slice *names, uint32_t count)
+{
+    uint32_t at = 0;
+
+    while (at < count && !is_misplaced(c, names, count, at))
+        at++;
+    if (at < count)
+        tg_fail(
+            &c->tally->log->fatal, TG_DATA_QUALITY,
+            "the header line names field %u '%.*s', but it would be loaded as '%s', because CSV is "
+            "loaded by position; list the fields in the file's order in columns, or skip the line "
+            "with format csv and skip_lines",
+            at + 1, (int)utf8_prefix_len(names[at].data, names[at].len, NAME_BYTES),
+            (const char *)names[at].data, c->mapping->fields[at].name);
+}
+
+int row_exact_check_header(struct row_converter *c, struct slice line)
+{
+    enum { PADDING = 64 };
+
+    if (line.len == 0 || c->options->exact == EXACT_OFF)
+        return 0;
+    const struct csv_format format = row_mapping_csv_format(c->mapping, c->options);
+    struct slice *names = memory_alloc(format.columns * sizeof *names);
+    uint32_t *bounds = memory_alloc(2 * (size_t)format.columns * sizeof *bounds);
+    uint8_t *text = memory_alloc(2 * (line.len + PADDING)); /* decoded names follow the line */
+    const int err = names != NULL && bounds != NULL && text != NULL ? 0 : TG_NOMEM;
+    size_t side = line.len + PADDING;
+    struct csv_row row = {0};
+
+    if (err == 0) {
+        memcpy(text, line.data, line.len);
+        memset(text + line.len, 0, PADDING);
+        (void)csv_row_split(&format, text, 0, line.len, true, bounds, bounds + format.columns,
+                            &row);
+    }
+    const uint32_t count = MIN(row.found, format.columns);
+    for (uint32_t i = 0; i < count; i++) {
+        struct csv_field field = {.begin = bounds[i], .end = bounds[format.columns + i]};
+
+        (void)csv_field_decode(&format, text, &side, &field);
+        names[i] = trim_spaces(slice_of(text + field.begin, field.end - field.begin));
+        /* Many writers quote the names although they quote no value. */
+        if (names[i].len >= 2 && names[i].data[0] == '"' && names[i].data[names[i].len - 1] == '"')
+            names[i] = slice_of(names[i].data + 1, names[i].len - 2);
+    }
+    check_names(c, names, count);
+    memory_free(names);
+    memory_free(bounds);
+    memory_free(text);
+    return err;
+}

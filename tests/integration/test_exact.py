@@ -1,0 +1,454 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The header and the table property `exact`, and what an operator sees of other loads."""
+
+import contextlib
+import itertools
+import json
+from datetime import datetime
+from decimal import Decimal
+from pathlib import Path
+
+import pyarrow as pa
+import pymysql
+import pytest
+
+import kafka_mock
+import mysql_client
+import tide
+from arrow_streams import ARROW, PARQUET, parquet, stream
+from object_server import ObjectServer, wait_load, with_s3
+from routine_load import Job
+
+NAMES = (f"t{n}" for n in itertools.count())
+EXACT, ROUNDING, JSON = {"exact": "true"}, {"exact": "allow_rounding"}, {"format": "json"}
+
+
+@pytest.fixture(scope="module")
+def c():
+    with tide.Cluster(1, 1, tide.WAIT_VISIBLE) as cluster:
+        cluster.sql("CREATE DATABASE d")
+        yield cluster
+
+
+@pytest.fixture
+def broker(runs_kafka_client):
+    with contextlib.closing(kafka_mock.Broker()) as mock:
+        yield mock
+
+
+def create(c, columns, exact=None, key="DUPLICATE", db="d"):
+    name = next(NAMES)
+    properties = f"PROPERTIES ('exact' = '{exact}')" if exact else ""
+    buckets = "DISTRIBUTED BY HASH(k) BUCKETS 1"
+    c.sql(f"CREATE TABLE {name} (k INT, {columns}) {key} KEY(k) {buckets} {properties}", db)
+    return name
+
+
+def refusal(c, table, body, headers=None):
+    response = c.load(table, body, headers)
+    assert response["Status"] == "Fail", response
+    return response["Message"]
+
+
+def lines(*rows):
+    return "".join(json.dumps(row) + "\n" for row in rows)
+
+
+def bodies(good, value):
+    """Two rows in each format. The second has the value."""
+    texts = [v if isinstance(v, str) else json.dumps(v) for v in (good, value)]
+    csv = f"1\t{texts[0]}\n2\t{texts[1]}\n"
+    columns = {"k": [1, 2], "v": [good, value]}
+    yield csv, {}
+    yield csv, {"format": "postgres_text"}
+    yield lines({"k": 1, "v": good}, {"k": 2, "v": value}), JSON
+    yield stream(columns), ARROW
+
+
+# The type, a value that it holds, one that it does not, and a part of the error.
+LOSSES = [
+    ("INT", 2.0, 2.75, "as INT"),
+    ("TINYINT", 127, 128, "as TINYINT"),
+    ("INT", "7", "seven", "src value is seven"),
+    ("BOOLEAN", 1, 2, "as BOOLEAN"),
+    ("DECIMAL(3,1)", 99.9, 100.0, "as DECIMAL(3,1)"),
+    ("FLOAT", 16777216, 16777217, "as FLOAT"),
+    ("FLOAT", 0.5, 1e300, "as FLOAT"),
+    ("DOUBLE", 2**53, 2**53 + 1, "as DOUBLE"),
+    ("VARCHAR(3)", "abc", "abcd", "longer than 3 bytes"),
+    ("DATE", "2026-01-02 00:00:00", "2026-01-02 00:00:01", "as DATE"),
+    ("DATE", "2026-01-02", "26/01/02", "as DATE"),
+    ("ARRAY<INT>", [1.0], [2.75], "the element 2.75 does not fit INT"),
+    ("ARRAY<ARRAY<TINYINT>>", [[1]], [[1, 300]], "the element 300 does not fit TINYINT"),
+    ("ARRAY<VARCHAR(1)>", ["a"], ["ab"], "the element ab does not fit VARCHAR(1)"),
+    ("ARRAY<DATE>", ["2026-01-02"], ["2026-01-02 03:00:00"], "does not fit DATE"),
+    ("ARRAY<FLOAT>", [1], [16777217], "does not fit FLOAT"),
+    ("MAP<STRING,INT>", {"a": 1.0}, {"a": 1.5}, "the element 1.5 does not fit INT"),
+    ("MAP<INT,INT>", '{"1":1}', '{"1":1,"01":2}', "a key twice"),
+    ("STRUCT<a:INT>", {"a": 1, "b": None}, {"a": 1, "b": 2}, 'has no field "b"'),
+    ("STRUCT<a:INT>", {"a": 1}, {"b": 2}, 'has no field "b"'),
+    ("ARRAY<STRUCT<a:INT>>", [{"a": 1}], [{"a": 1, "b": 2}], 'has no field "b"'),
+    ("ARRAY<STRING>", ["a"], ["x" * 2**20], "longer than 1048576 bytes"),
+    ("JSON", ["a"], ["x" * 2**20], "longer than 1048576 bytes"),
+]
+ROUNDINGS = [
+    ("DECIMAL(9,1)", 0.5, 0.04, "0.0"),
+    ("DECIMAL(9,2)", 0.3, 0.1 + 0.2, "0.30"),
+    ("FLOAT", 0.1, 0.123456789012, "0.12345679"),
+    ("DATETIME(1)", "2026-01-02 03:04:05.5", "2026-01-02 03:04:05.66", "2026-01-02 03:04:05.7"),
+    ("ARRAY<DECIMAL(9,1)>", [0.5], [0.26], "[0.3]"),
+    ("STRUCT<a:FLOAT>", {"a": 0.5}, {"a": 0.123456789012}, "0.12345679"),
+]
+
+
+@pytest.mark.parametrize("case", LOSSES, ids=lambda case: case[0])
+def test_no_value_is_changed(c, case):
+    kind, good, bad, detail = case
+    table = create(c, f"v {kind}")
+    for body, headers in bodies(good, bad):
+        for mode in EXACT, ROUNDING:
+            message = refusal(c, table, body, headers | mode)
+            assert "row 2: column(v) cannot hold the value exactly" in message
+            assert detail in message and "give the column a type" in message
+            assert "allow_rounding" not in message
+    assert c.scan(table) == []
+    for body, headers in bodies(good, good):
+        response = c.load_ok(table, body, headers | EXACT)
+        assert (response["Exact"], response["NumberChangedValues"]) == ("true", 0)
+
+
+@pytest.mark.parametrize("case", ROUNDINGS, ids=lambda case: case[0])
+def test_rounding_alone_can_be_allowed(c, case):
+    kind, good, value, stored = case
+    table = create(c, f"v {kind}", key="UNIQUE")
+    for body, headers in bodies(good, value):
+        message = refusal(c, table, body, headers | EXACT)
+        assert "row 2: column(v)" in message and "allow_rounding" in message
+        assert c.load_ok(table, body, headers | ROUNDING)["NumberChangedValues"] == 1
+        assert stored in c.read(table)[1]
+
+
+def test_typed_values(c):
+    table = create(c, "v DATETIME(6), d DATE, n DECIMAL(9,1), j JSON")
+    nanoseconds = {"k": [1], "v": pa.array([1], pa.timestamp("ns"))}
+    assert "row 1: column(v)" in refusal(c, table, parquet(nanoseconds), PARQUET | EXACT)
+    c.load_ok(table, parquet(nanoseconds), PARQUET | ROUNDING)
+    for name, value in ("d", datetime(2026, 1, 2, 3)), ("n", Decimal("1.25")):
+        body = stream({"k": [1], name: [value]})
+        assert f"row 1: column({name})" in refusal(c, table, body, ARROW | EXACT)
+    flag = lines({"k": 1, "v": True})
+    assert "as 1 or 0" in refusal(c, create(c, "v CHAR(1)"), flag, JSON | EXACT)
+    assert "parse the JSON text" in refusal(c, table, lines({"k": 1, "j": "12"}), JSON | EXACT)
+    assert "more than once" in refusal(c, table, '{"k":1,"n":1,"n":2}', JSON | EXACT)
+
+
+def test_an_hour_that_repeats_is_no_rounding(c):
+    headers = ROUNDING | {"timezone": "Europe/Berlin"}
+    table = create(c, "v DATETIME")
+    assert "set timezone to UTC" in refusal(c, table, "1\t2025-10-26T01:30:00.4Z", headers)
+    c.load_ok(table, "1\t2025-10-26 02:30:00.4\n2\t2025-10-26T03:30:00.4Z", headers)
+    c.load_ok(create(c, "v TIMESTAMP NULL"), "1\t2025-10-26T01:30:00.4Z", headers)
+
+
+def test_no_field_is_dropped(c):
+    table = create(c, "v INT")
+    columns = {"k": [1, 2, 3], "v": [1, 2, 3], "coupon": [None, "a", "b"]}
+    # Enough equal rows for the fast path of JSON.
+    objects = lines(*[{"k": 1, "coupon": None}] * 99, {"k": 1, "coupon": "a"})
+    for body, headers in [
+        (objects, JSON),
+        (objects, JSON | {"columns": "k"}),
+        (stream(columns), ARROW),
+        (stream(columns), ARROW | {"columns": "k,v"}),
+        (parquet(columns), PARQUET),
+        ("1\t1\ta", {"columns": "k,v,coupon"}),
+    ]:
+        message = refusal(c, table, body, headers | ROUNDING)
+        assert "no column takes the field 'coupon'; add the column" in message
+        c.load_ok(table, body, headers | EXACT | {"ignore_unknown_fields": "true"})
+    assert "row 100: " in refusal(c, table, objects, JSON | EXACT)
+    assert "extra paths" in refusal(
+        c, table, objects, JSON | EXACT | {"jsonpaths": '["$.k","$.v","$.coupon"]'}
+    )
+    c.load_ok(table, objects, JSON | EXACT | {"jsonpaths": '["$.k"]', "columns": "k"})
+    c.load_ok(table, "1\tab", EXACT | {"columns": "k,s,v=length(s)"})
+    headers = JSON | EXACT | {"ignore_unknown_fields": "true"}
+    c.load_ok(create(c, "v STRUCT<a:INT>"), lines({"k": 1, "v": {"a": 1, "b": 2}}), headers)
+
+
+def test_names_of_a_csv_header_must_fit(c):
+    table = create(c, "a INT, b INT")
+    headers = EXACT | {"format": "csv_with_names", "column_separator": ",", "enclose": '"'}
+    for names, columns in ("k,b,a", None), ("k,a,coupon", None), ("k,b,a", "k,a,b"):
+        given = headers | ({"columns": columns} if columns else {})
+        assert "the header line names field" in refusal(c, table, f"{names}\n1,2,3\n", given)
+    assert c.scan(table) == []
+    c.load_ok(table, '\ufeff\n"K", a,"b"\r\n1,2,3\r\n'.encode(), headers)
+    c.load_ok(table, "k,b,a\n1,3,2\n", headers | {"columns": "k,b,a"})
+    c.load_ok(table, "id,x,y\n1,2,3\n", headers | {"columns": "k,a,b"})
+    assert c.scan(table) == [["1", "2", "3"]] * 3
+
+
+def test_expressions(c):
+    table = create(c, "i INT, d DECIMAL(9,1), f FLOAT")
+    for assignment, may_round in [
+        ("i = s * 1", False),
+        ("i = cast(s AS INT)", False),
+        ("d = s", True),
+        ("d = cast(s AS DECIMAL(20,12)) * 2", True),
+        ("f = s + 0", True),
+    ]:
+        headers = {"columns": f"k, s, {assignment}"}
+        body = "1\t2.123456789012"
+        assert "cannot hold the value exactly" in refusal(c, table, body, headers | EXACT)
+        assert (c.load(table, body, headers | ROUNDING)["Status"] == "Success") == may_round
+    c.load_ok(table, "1\t2.75", EXACT | {"columns": "k, s, i = round(s), f = s * 2"})
+
+
+def test_bad_rows_are_numbered_and_skipped_only_on_request(c):
+    table = create(c, "v INT")
+    body = "1\t\n" * 100000 + "2\n" + "3\t2.75\n" + "4\n" + "5\t5\n"
+    assert "row 100001: Column count" in refusal(c, table, body, EXACT)
+    response = c.load_ok(table, body, EXACT | {"max_filter_ratio": "0.1"})
+    assert (response["NumberFilteredRows"], response["NumberChangedValues"]) == (3, 0)
+    path = "/api/" + response["ErrorURL"].split("/api/")[1]
+    log = tide.request(c.address(), "GET", path).text()
+    assert "row 100002: column(v)" in log and "row 100003: Column count" in log
+
+
+def test_null_markers(c):
+    table = create(c, "v INT, s STRING", key="UNIQUE")
+    headers = EXACT | {"null_markers": "n/a,NA"}
+    assert c.load_ok(table, "1\t N/A\tn/a", headers)["NumberChangedValues"] == 1
+    assert c.read(table) == ["1,\\N,n/a"]
+    assert "column(v)" in refusal(c, table, "1\tnone\t", headers)
+    assert "column(k)" in refusal(c, table, "n/a\t1\t", headers)
+
+
+def test_header_and_parameter(c):
+    table = create(c, "v INT")
+    for value in "yes", "":
+        assert "exact" in refusal(c, table, "1\t1", {"exact": value})
+    assert "Exact" not in c.load_ok(table, "1\t1.5", {"exact": "false"})
+    assert "row 1" in refusal(c, table, "1\t1.5", EXACT | {"group_commit": "async_mode"})
+    response = tide.request(c.address(), "POST", f"/api/d/{table}/_load?exact=true", "1\t1.5")
+    assert response.status in (400, 422) and "row 1: column(v)" in response.text()
+
+
+# ---- The table property ----
+
+
+def test_no_header_relaxes_the_property(c):
+    table = create(c, "v DECIMAL(9,1)", "true")
+    assert '"exact" = "true"' in c.sql(f"SHOW CREATE TABLE {table}", "d")["data"][0][1]
+    for headers in {}, {"exact": "false"}, ROUNDING, {"max_filter_ratio": "1"}:
+        assert "the table's property" in refusal(c, table, "1\t1\n2\t1.25", headers)
+    assert "row 1" in refusal(c, table, "1\tn/a", {"null_markers": "n/a", "strict_mode": "false"})
+    headers = JSON | {"ignore_unknown_fields": "true"}
+    assert "has the property exact" in refusal(c, table, lines({"k": 1, "x": 1}), headers)
+    assert c.load_ok(table, "1\t1.5\n2\t")["Exact"] == "true"
+
+    c.sql(f"ALTER TABLE {table} SET ('exact' = 'allow_rounding')", "d")
+    assert "row 1" in refusal(c, table, "1\t1.25", EXACT)
+    c.load_ok(table, "1\t1.25")
+    c.sql(f"ALTER TABLE {table} SET ('exact' = 'false')", "d")
+    assert "exact" not in c.sql(f"SHOW CREATE TABLE {table}", "d")["data"][0][1]
+    c.load_ok(table, "1\tx")
+    assert "must be true" in c.sql(f"ALTER TABLE {table} SET ('exact' = '1')", "d", fails=True)
+
+
+def test_property_binds_open_loads_and_outlasts_a_restore(c):
+    table = create(c, "v INT")
+    for _ in range(50):  # so that small loads get a lease
+        c.load_ok(table, "1\t1")
+    with c.open_load(table) as finish:
+        c.sql(f"ALTER TABLE {table} SET ('exact' = 'true')", "d")
+        assert "before the property exact was set" in finish(b"1\t1.5\n").text()
+    assert "row 1" in refusal(c, table, "1\t1.5")
+    c.sql(f"RESTORE TABLE {table} TO VERSION 1", "d")
+    assert "row 1" in refusal(c, table, "1\t1.5")
+
+
+@pytest.mark.parametrize("exact", ["true", "allow_rounding"])
+@pytest.mark.parametrize("autocommit", [True, False])
+def test_property_binds_sql(c, tmp_path, exact, autocommit):
+    columns = "i INT, d DECIMAL(9,1), f FLOAT, day DATE, t DATETIME, s VARCHAR(2), st STRUCT<a:INT>"
+    table = create(c, columns, exact, "UNIQUE")
+    options = {"autocommit": autocommit, "local_infile": True, "database": "d"}
+    with mysql_client.connect(c.coordinators[0], **options) as db, db.cursor() as cursor:
+
+        def succeeds(statement):
+            try:
+                cursor.execute(statement)
+                db.commit()
+            except pymysql.MySQLError as error:
+                db.rollback()
+                assert "nothing was written" in str(error)
+                return False
+            return True
+
+        cursor.execute("SET enable_insert_strict = false")
+        assert succeeds(f"INSERT INTO {table} (k, i, d, f, t) VALUES (1, 2.0, 0.5, 0.1, now())")
+        assert succeeds(f"UPDATE {table} SET i = round(2.75), d = d * 2, f = f * 2 WHERE k = 1")
+        for column, value, may_round in [
+            ("i", "2.75", False),
+            ("i", "2.75e0", False),
+            ("i", "'x'", False),
+            ("f", "16777217", False),
+            ("day", "'2026-01-02 03:00:00'", False),
+            ("day", "cast('2026-01-02 03:00:00' AS DATETIME)", False),
+            ("s", "'abc'", False),
+            ("st", """'{"a":1,"b":2}'""", False),
+            ("d", "1.25", True),
+            ("d", "1 / 3", True),
+            ("f", "0.123456789012", True),
+            ("f", "0.123456789012e0", True),
+            ("t", "'2026-01-02 03:00:00.5'", True),
+        ]:
+            for statement in (
+                f"INSERT INTO {table} (k, {column}) VALUES (1, {value})",
+                f"INSERT INTO {table} (k, {column}) SELECT 1, {value}",
+                f"UPDATE {table} SET {column} = {value} WHERE k = 1",
+            ):
+                assert succeeds(statement) == (may_round and exact != "true"), statement
+        for text, is_good in ("5\t2.75\n", False), ("5\t2\t3\n", False), ("5\t2\n", True):
+            (path := tmp_path / "rows").write_text(text)
+            statement = f"LOAD DATA LOCAL INFILE '{path}' INTO TABLE {table} (k, i)"
+            assert succeeds(statement) == is_good
+        assert succeeds(f"DELETE FROM {table} WHERE k = 1")
+    assert [row[:2] for row in c.scan(table)] == [["5", "2"]]
+
+
+def test_property_binds_broker_load(c):
+    table = create(c, "v INT", "true")
+    with ObjectServer() as s3:
+        s3.objects |= {"a": b"1\t1\n2\t2\n", "b": b"3\t3\n4\t4.5\n"}
+        c.sql(
+            f"LOAD LABEL d.broker (DATA INFILE ('s3://b/*') INTO TABLE {table}) {with_s3(s3.url)} "
+            "PROPERTIES ('max_filter_ratio' = '1')"
+        )
+        row = wait_load(c, "broker", "CANCELLED")
+    assert "row 2: column(v)" in row["ErrorMsg"]
+    assert c.scan(table) == []
+
+
+@pytest.mark.long
+def test_property_binds_routine_load(c, broker):
+    table = create(c, "v INT", "true")
+    broker.create_topic(table, 1)
+    broker.produce(table, ["1\t1", "2\t2.75", "3\t3"])
+    job = Job(c, broker.address, table, max_error_number=10)
+    job.wait_paused("offset 1: column(v) cannot hold the value exactly")
+    c.sql(
+        "CREATE TABLE d.bad (job VARCHAR(128), kafka_partition INT, kafka_offset BIGINT, "
+        "reason STRING, message VARBINARY(1048576)) DUPLICATE KEY (job)"
+    )
+    job.resume_with(rejected_table="bad")
+    job.wait_keys([1, 3])
+    assert len(c.scan("bad")) == 1
+    job.control("STOP")
+
+
+def test_backup_of_an_exact_table_is_restored(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    sequence = "'function_column.sequence_type' = 'INT', "
+    c.sql(
+        "CREATE TABLE d.u (k INT, f FLOAT, j JSON, t TIMESTAMP(3) NULL, s STRUCT<a:FLOAT>) "
+        f"UNIQUE KEY(k) PROPERTIES ({sequence}'exact' = 'true')"
+    )
+    row = '\t0.1\t"12"\t2026-01-02 03:04:05.678\t{"a":1e-45}'
+    headers = {"function_column.sequence_col": "k"}
+    c.load_ok("u", f"1{row}\n2{row}", headers)
+    c.load_ok("u", f"2{row}", headers | {"merge_type": "DELETE"})
+    c.sql("CREATE TABLE d.keyless (v DOUBLE) PROPERTIES ('exact' = 'true')")
+    c.load_ok("keyless", "5e-324")
+    before, folder = [c.read("u"), c.scan("keyless")], Path(c.top, "backup")
+    tide.run("tidegate", "backup", "create", "--url", c.address(), "--db", "d", folder)
+    c.sql("DROP DATABASE d FORCE")
+    tide.run("tidegate", "backup", "restore", "--url", c.address(), "--db", "d", folder)
+    assert [c.read("u"), c.scan("keyless")] == before
+    assert "row 1" in refusal(c, "keyless", "x")
+
+
+def test_held_level(cluster):
+    c = cluster(1, 1, ["hold_feature_level=true"])
+    c.sql("CREATE DATABASE d")
+    table = create(c, "v INT")
+    assert "row 1" in refusal(c, table, "1\t1.5", EXACT)
+    for statement in (
+        f"ALTER TABLE {table} SET ('exact' = 'true')",
+        "CREATE TABLE new (k INT) PROPERTIES ('exact' = 'true')",
+    ):
+        assert "feature level 4" in c.sql(statement, "d", fails=True)
+    assert "feature level 4" in refusal(c, table, "1\t1", {"label": "a+b"})
+    assert "feature level 4" in c.two_phase({"txn_operation": "begin", "label": "a+b"})["msg"]
+    c.load_ok(table, "1\t1", {"comment": "not recorded"})
+    assert "comment" not in c.status(f"/api/d/{table}/_timeline")["instants"][0]
+
+
+# ---- tidegate load ----
+
+
+def test_command_loses_no_value_unless_asked(c, tmp_path):
+    def load(content, *flags, status=0):
+        (path := tmp_path / "file").write_bytes(content)
+        return tide.run(
+            "tidegate", "load", "--url", c.address(), "d.f", path, *flags, status=status
+        )
+
+    load(b'{"id":1,"amount":10,"rate":0.5}', "--create")
+    output = load(b'{"id":2,"amount":9.99,"rate":0.5}', status=1)
+    assert "row 1: column(amount)" in output and "--evolve" in output and "--lenient" in output
+    load(b'{"id":2,"amount":9.99,"rate":0.5}', "--allow-rounding", status=1)
+    assert "--allow-rounding" in load(b'{"id":3,"amount":9,"rate":0.04}', status=1)
+    extra = stream({"id": [5], "coupon": ["a"]})
+    assert "--ignore-unknown" in load(extra, "--columns=id", status=1)
+    assert c.scan("f") == [["1", "10", "0.5"]]
+
+    assert "1 value rounded" in load(b'{"id":2,"amount":9.99,"rate":0.5}', "--lenient")
+    assert "1 value rounded" in load(b'{"id":3,"amount":9,"rate":0.04}', "--allow-rounding")
+    load(b"id,amount,rate\n4,n/a,\n", "--strict", status=1)
+    assert "1 value became NULL" in load(b"id,amount,rate\n4,n/a,\n")
+    load(extra, "--ignore-unknown")
+    assert [row[0] for row in c.scan("f")] == list("12345")
+
+
+# ---- Loads that are not exact ----
+
+
+def test_operator_sees_each_load_that_changed_a_value(c):
+    def counters():
+        names = "loads_changed", "load_changed_values", "load_unknown_fields"
+        return [node.metric(f"tidegate_{name}_total") for name in names]
+
+    table, (node,) = create(c, "v INT"), c.participants
+    before, offset = counters(), node.log_size()
+    c.load_ok(table, "1\t1")
+    refusal(c, table, "1\t1.5\n2")
+    c.load_ok(table, "1\t2.75\n2\tx", {"label": "changed"})
+    body = stream({"k": [1, 2, 3], "v": [1, 2, 3], "coupon": ["a", None, "b"]})
+    response = c.load_ok(table, body, ARROW | {"label": "unknown"})
+    assert (response["NumberUnknownFields"], response["UnknownFieldNames"]) == (2, "coupon")
+
+    assert [now - then for now, then in zip(counters(), before, strict=True)] == [2, 2, 2]
+    node.wait_log("changed_values=2 unknown_fields=0", offset)
+    node.wait_log("changed_values=0 unknown_fields=2", offset)
+    unknown, changed, failed = c.status(f"/api/_load_errors?table={table}")["loads"]
+    assert (unknown["label"], unknown["unknown_fields"]) == ("unknown", 2)
+    assert "coupon" in unknown["message"]
+    assert (changed["label"], changed["changed_values"]) == ("changed", 2)
+    assert 'column v: 1 value rounded, such as "2.75"' in changed["message"]
+    assert (failed["status"], failed["changed_values"]) == ("fail", 0)
+
+
+@pytest.mark.long
+def test_changed_values_do_not_displace_failures(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    table = create(c, "v INT")
+    refusal(c, table, "1", {"label": "failed"})
+    for n in range(300):
+        c.load_ok(table, "1\t1.5", {"label": f"n{n}"})
+    labels = [load["label"] for load in c.status("/api/_load_errors")["loads"]]
+    assert labels == [f"n{n}" for n in range(299, 44, -1)] + ["failed"]
