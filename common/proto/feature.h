@@ -32,6 +32,8 @@ enum feature {
     FEATURE_CLOCK_SPANS = 4,
     /* The errors that a failed rebucketing stores in the state say what their remedies cost. */
     FEATURE_REWORDED_ERRORS = 4,
+    /* The condition of a commit may name the precommit, and a time applies to several tables. */
+    FEATURE_TXN_CONDITIONS = 4,
     /* The state lists the precommitted loads that a timeout has discarded. */
     FEATURE_EXPIRED_PRECOMMITS = 4,
     /* A rebucketing waits for a checkpoint before it holds loads back. */

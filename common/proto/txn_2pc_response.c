@@ -86,13 +86,20 @@ static bool parse_commit_options(const char *const *values, struct msg_txn_2pc *
                                  struct msg_txn_2pc_reply *reply)
 {
     const char *overwrite = values[TXN_HEADER_OVERWRITE];
+    const char *version = values[TXN_HEADER_IF_VERSION];
+    const bool names_precommit = version != NULL && strcmp(version, IF_VERSION_PRECOMMIT_TEXT) == 0;
     struct tg_errmsg msg;
 
     if (overwrite != NULL && strcasecmp(overwrite, "false") != 0)
         return refuse(reply, "INVALID_ARGUMENT", "header 'overwrite' belongs on a load");
-    if (commit_condition_parse(values[TXN_HEADER_IF_VERSION], values[TXN_HEADER_IF_UNCHANGED_SINCE],
-                               &message->condition, &msg) != 0)
+    if (commit_condition_parse(names_precommit ? NULL : version,
+                               values[TXN_HEADER_IF_UNCHANGED_SINCE], &message->condition,
+                               &msg) != 0)
         return refuse(reply, "INVALID_ARGUMENT", "%s", msg.text);
+    if (names_precommit) {
+        message->condition.has_version = true;
+        message->condition.version = IF_VERSION_PRECOMMIT;
+    }
     if (commit_condition_is_set(&message->condition) && strcmp(message->operation, "commit") != 0)
         return refuse(reply, "INVALID_ARGUMENT", "header '%s' belongs on a load or a commit",
                       message->condition.has_version ? "if_version" : "if_unchanged_since");

@@ -11,6 +11,12 @@
 
 enum { TXN_TIMEOUT_S_MIN = 1, TXN_TIMEOUT_S_MAX = 259200 };
 
+/* The value of a commit's if_version which demands that no table of the transaction has changed since
+ * the precommit, and the number that stands for it in a commit_condition. The previous release refuses
+ * both, whereas it would ignore a new header. */
+#define IF_VERSION_PRECOMMIT_TEXT "precommit"
+#define IF_VERSION_PRECOMMIT      UINT64_MAX
+
 /* The headers that the request uses. */
 enum {
     TXN_HEADER_OPERATION,

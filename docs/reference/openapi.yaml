@@ -214,7 +214,7 @@ paths:
         - $ref: '#/components/parameters/txn_id'
         - $ref: '#/components/parameters/txn_label'
         - $ref: '#/components/parameters/timeout'
-        - $ref: '#/components/parameters/if_version'
+        - $ref: '#/components/parameters/commit_if_version'
         - $ref: '#/components/parameters/if_unchanged_since'
       responses:
         '200': {$ref: '#/components/responses/TransactionResult'}
@@ -234,7 +234,7 @@ paths:
         - $ref: '#/components/parameters/txn_id'
         - $ref: '#/components/parameters/txn_label'
         - $ref: '#/components/parameters/timeout'
-        - $ref: '#/components/parameters/if_version'
+        - $ref: '#/components/parameters/commit_if_version'
         - $ref: '#/components/parameters/if_unchanged_since'
       responses:
         '200': {$ref: '#/components/responses/TransactionResult'}
@@ -2619,6 +2619,13 @@ components:
       in: header
       description: Commits only if the table is at this version, or at that of this X-Tidegate-As-Of
       schema: {type: integer, format: int64}
+    commit_if_version:
+      name: if_version
+      in: header
+      description: >-
+        Commits only if each table of the transaction is at the version that it had at this time
+        in microseconds, or at the precommit. With one table, it may also be a version.
+      schema: {type: string, pattern: '^([0-9]+|precommit)$'}
     if_unchanged_since:
       name: if_unchanged_since
       in: header

@@ -11,6 +11,8 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/time_text.h"
+#include "common/proto/txn_2pc_response.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/read_point.h"
@@ -137,21 +139,78 @@ static int check_condition(const struct state *state, const struct txn *txn,
     return 0;
 }
 
+/* A transaction can be read only once it is precommitted, so every such read has seen the table as
+ * this check requires it. The time is the log's own, so a clock that was wrong does not matter. */
+static int check_since_precommit(const struct state *state, const struct txn *txn,
+                                 const struct table *table, struct tg_errmsg *msg)
+{
+    if (txn->state != TXN_PRECOMMITTED)
+        return tg_fail(msg, TG_INVALID,
+                       "if_version is " IF_VERSION_PRECOMMIT_TEXT ", but transaction [%" PRIu64
+                       "] has not been precommitted; precommit it first",
+                       txn->id);
+    if (table_version_at(table, txn->precommit_us) != table->committed)
+        return tg_fail(msg, TG_CONFLICT,
+                       "condition failed: table %s has changed since the precommit, and its "
+                       "current version is %" PRIu64 "; load and check the rows again",
+                       table->name, table->committed);
+    if (table_check_name(state, table, txn->precommit_us, NULL) != 0)
+        return tg_fail(msg, TG_CONFLICT,
+                       "condition failed: table %s got its name after the precommit; load and "
+                       "check the rows again",
+                       table->name);
+    return 0;
+}
+
+static int check_request_for_table(const struct state *state, const struct txn *txn,
+                                   const struct table *table, struct commit_condition condition,
+                                   struct tg_errmsg *msg)
+{
+    int err = 0;
+
+    if (condition.version == IF_VERSION_PRECOMMIT) {
+        err = check_since_precommit(state, txn, table, msg);
+        condition.has_version = false;
+        condition.version = 0;
+    }
+    if (err == 0)
+        err = resolve_request(state, table, &condition, msg);
+    return err != 0 ? err : check_condition(state, txn, table, &condition, msg);
+}
+
+/* Whether the condition has the number of a version, which means nothing for another table. */
+static bool names_version(const struct commit_condition *condition)
+{
+    return (condition->has_version && condition->version < TIME_TEXT_FIRST_US) ||
+           (condition->has_since && condition->since < TIME_TEXT_FIRST_US);
+}
+
 int txn_check_commit_condition(const struct state *state, const struct txn *txn,
                                const struct commit_condition *condition, struct tg_errmsg *msg)
 {
     if (!commit_condition_is_set(condition))
         return 0;
-    if (txn->table_count != 1)
+    if (txn->table_count != 1 && names_version(condition))
         return tg_fail(msg, TG_INVALID,
-                       "a condition on a commit needs exactly one table, but transaction [%" PRIu64
-                       "] writes %u; put the conditions on its loads",
+                       "a version in the condition of a commit needs exactly one table, but "
+                       "transaction [%" PRIu64
+                       "] writes %u; give a time or if_version: " IF_VERSION_PRECOMMIT_TEXT
+                       ", or put the conditions on its loads",
                        txn->id, txn->table_count);
-    const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[0].table);
-    struct commit_condition resolved = *condition;
-    const int err = resolve_request(state, table, &resolved, msg);
-
-    return err != 0 ? err : check_condition(state, txn, table, &resolved, msg);
+    /* The error codes are those of the previous release. */
+    if (!state_has(state, FEATURE_TXN_CONDITIONS) &&
+        (txn->table_count != 1 || condition->version == IF_VERSION_PRECOMMIT))
+        return tg_fail(
+            msg, txn->table_count != 1 ? TG_INVALID : TG_CONFLICT,
+            "the condition on the commit of transaction [%" PRIu64
+            "] needs feature level %d; finish the upgrade, or put conditions on the loads",
+            txn->id, FEATURE_TXN_CONDITIONS);
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < txn->table_count; i++)
+        err = check_request_for_table(state, txn,
+                                      catalog_table_by_id(&state->catalog, txn->tables[i].table),
+                                      *condition, msg);
+    return err;
 }
 
 static int check_concurrent_writes(const struct state *state, const struct txn *txn,

@@ -14,7 +14,8 @@ int txn_check_conflicts(const struct state *state, const struct txn *txn, struct
  * not conflict in that way with a precommitted one. txn_check_conflicts includes this check. */
 int txn_check_lookups(const struct state *state, const struct txn *txn, bool is_precommit,
                       struct tg_errmsg *msg);
-/* Checks the condition of a commit request, if it has one. TG_INVALID unless there is one table. */
+/* Checks the condition of a commit request, if it has one, for each table of the transaction.
+ * TG_INVALID if it has the number of a version, unless there is one table. */
 int txn_check_commit_condition(const struct state *state, const struct txn *txn,
                                const struct commit_condition *condition, struct tg_errmsg *msg);
 /* Checks that what an SQL transaction has read is unchanged (rule 32: a commit checks its reads).
