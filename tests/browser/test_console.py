@@ -337,6 +337,73 @@ def test_abort_a_stuck_transaction(c, console):
     assert [c.load_state("broken"), c.load_state("fine")] == ["ABORTED", "PRECOMMITTED"]
 
 
+def precommit(c, label, loads):
+    """Precommits a transaction with a load for each table in `loads`."""
+    begin = {"txn_operation": "begin", "label": label}
+    txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", begin).json()["txn_id"]
+    for table, rows in loads.items():
+        c.load_ok(table, rows, {"txn_id": txn, "two_phase_commit": "true"})
+    assert c.end_txn(txn, "precommit")["status"] == "Success"
+    return txn
+
+
+def test_review_and_commit_a_waiting_load(c, console):
+    c.create_table("u", "k INT NOT NULL, v STRING", key="UNIQUE")
+    c.load_ok("t", "1\told\n")
+    many = "".join(f"{k}\tx\n" for k in range(300))
+    txn = precommit(c, "monday", {"t": f"1\tnew\n2\t{HOSTILE}\n", "u": many})
+    page = console(c, "#/transactions")
+    click(page, "Review monday")
+    sees(page, "1 inserted, 1 updated, 0 deleted.")
+    t, u = (page.get_by_role("region", name=f"d.{table}") for table in "tu")
+    expect(t.locator("tbody tr")).to_have_text(["updated1old → new", f"inserted2{HOSTILE}"])
+    expect(u.locator("tbody tr")).to_have_count(100)
+    expect(u).to_contain_text(f"To see all: tidegate diff d.u --txn {txn}")
+    fits_a_phone(page)
+
+    # What the page shows is out of date once any of the tables has changed.
+    c.load_ok("u", "1000\tlate\n")
+    click(page, "Commit monday", "button")
+    click(page, "Commit transaction", "button")
+    sees(page, "condition failed")
+    assert c.load_state("monday") == "PRECOMMITTED"
+    page.reload()
+    sees(page, "1 inserted, 1 updated, 0 deleted.")
+    click(page, "Commit monday", "button")
+    click(page, "Commit transaction", "button")
+    sees(page, "No open transactions")
+    assert c.scan("t")[0] == ["1", "new"] and len(c.scan("u")) == 301
+    page.goto(f"/ui#/transactions/{txn}")
+    sees(page, "not waiting for a commit")
+
+
+def test_review_of_many_tables_and_without_select_priv(c, console):
+    tables = [f"t{i}" for i in range(6)]
+    for table in tables:
+        c.create_table(table, "k INT NOT NULL, v STRING", key="UNIQUE")
+    first = precommit(c, "first", dict.fromkeys(tables, "1\tsecret\n"))
+    second = precommit(c, "second", {"t": "1\tsecret\n"})
+    page = console(c, f"#/transactions/{first}")
+    expect(page.locator("tbody tr")).to_have_count(5)
+    click(page, "Show difference", "button")
+    expect(page.locator("tbody tr")).to_have_count(6)
+    click(page, "Abort first", "button")
+    click(page, "Abort transaction", "button")
+    sees(page, "Open transactions")
+    assert c.load_state("first") == "ABORTED"
+
+    c.sql("CREATE USER loader IDENTIFIED BY 'pw'")
+    c.sql("GRANT LOAD_PRIV ON d.t TO loader")
+    page = console(c, f"#/transactions/{second}", user="loader", password="pw")
+    sees(page, "You may not read these rows")
+    c.load_ok("t", "2\tlate\n")
+    click(page, "Commit second", "button")
+    page.get_by_role("checkbox").uncheck()
+    click(page, "Commit transaction", "button")
+    sees(page, "No open transactions")
+    assert len(c.scan("t")) == 2
+
+
 def test_empty_pages_and_an_outage(c, console):
     page = console(c, "/")
     sees(page, "All live")

@@ -90,8 +90,10 @@ export class Api {
     return data;
   }
 
-  async abort({ db, txn }) {
-    const options = { method: "PUT", headers: { txn_id: txn, txn_operation: "abort" } };
+  /** `operation` is "commit" or "abort". `condition` has further headers. */
+  async finish({ db, txn }, operation, condition = {}) {
+    const headers = { txn_id: txn, txn_operation: operation, ...condition };
+    const options = { method: "PUT", headers };
     const response = await this.request([db, "_stream_load_2pc"], {}, options);
     const { status, msg } = await response.json();
     if (status !== "Success") throw new ApiError(1, msg);

@@ -7,6 +7,7 @@ import { helpPage } from "./help.js";
 import { jobsPage } from "./jobs.js";
 import { nodePage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
+import { precommitPage } from "./precommit.js";
 import { recycleBinPage } from "./recycle_bin.js";
 import { sqlPage } from "./sql.js";
 import { statusBanner } from "./status.js";
@@ -29,7 +30,11 @@ const PAGES = [
     title: "Tables",
     render: (view) => (view.path.length > 2 ? tablePage(view) : tablesPage(view)),
   },
-  { name: "transactions", title: "Transactions", render: transactionsPage },
+  {
+    name: "transactions",
+    title: "Transactions",
+    render: (view) => (view.path.length > 1 ? precommitPage(view) : transactionsPage(view)),
+  },
   { name: "jobs", title: "Jobs", render: jobsPage },
   { name: "failed-loads", title: "Failed loads", render: failedLoadsPage },
   { name: "recycle-bin", title: "Recycle bin", render: recycleBinPage },

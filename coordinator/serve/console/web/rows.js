@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The rows of a version, and its difference from the one before.
+// The rows of a version, its difference from the one before, and that of a precommitted transaction.
 import { badge, empty, footer, grid, h, link, muted } from "./dom.js";
-import { count, plural } from "./format.js";
+import { count, plural, shellWord } from "./format.js";
 
 const PAGE_ROWS = 100;
 const CHANGES_MAX = 1000; // a page of the feed exceeds its limit to finish a DUPLICATE key
@@ -80,20 +80,8 @@ const CHANGES = {
 
 const changed = (tag, text) => h(tag, text === "" ? h("i.muted", "empty") : value(text));
 
-export async function versionChanges(view, { db, table }, version) {
-  const { where, token } = view.params;
-  const table_id = await tableId(view.api, { db, table });
-  const start = token ? { token } : { table_id, after: version - 1 };
-  const params = { ...start, until: version, where, mode: "net", before: true, limit: PAGE_ROWS };
-  // The feed refuses to name the columns if one of them is called _op or the like.
-  const [{ names }, { rows, truncated, next }] = await Promise.all([
-    scan(view.api, { db, table }, { table_id, version, limit: 1 }),
-    view.api.rows([db, table, "_changes"], params, CHANGES_MAX),
-  ]);
-  if (rows.length === 0 && !truncated && !next && !token) {
-    const subject = where ? "The matching rows" : "The rows";
-    return empty("No difference", `${subject} are the same as in version ${version - 1}.`);
-  }
+/** Shows rows of the feed. `totals` counts them in words. */
+function changeGrid(names, rows) {
   // An update is a pair of rows, shown as one.
   const previous = new Map(rows.map((row, i) => [row, rows[i - 1]]));
   const changes = rows.filter((row) => operation(row) !== "update_before");
@@ -108,13 +96,51 @@ export async function versionChanges(view, { db, table }, version) {
   const totals = Object.entries(CHANGES).map(
     ([op, [, verb]]) => `${count(changes.filter((row) => operation(row) === op).length)} ${verb}`,
   );
+  return { element: grid(changes, columns), totals: totals.join(", ") };
+}
+
+export async function versionChanges(view, { db, table }, version) {
+  const { where, token } = view.params;
+  const table_id = await tableId(view.api, { db, table });
+  const start = token ? { token } : { table_id, after: version - 1 };
+  const params = { ...start, until: version, where, mode: "net", before: true, limit: PAGE_ROWS };
+  // The feed refuses to name the columns if one of them is called _op or the like.
+  const [{ names }, { rows, truncated, next }] = await Promise.all([
+    scan(view.api, { db, table }, { table_id, version, limit: 1 }),
+    view.api.rows([db, table, "_changes"], params, CHANGES_MAX),
+  ]);
+  if (rows.length === 0 && !truncated && !next && !token) {
+    const subject = where ? "The matching rows" : "The rows";
+    return empty("No difference", `${subject} are the same as in version ${version - 1}.`);
+  }
+  const { element, totals } = changeGrid(names, rows);
   return [
-    grid(changes, columns),
+    element,
     footer(
-      `${totals.join(", ")}${next || token || truncated ? " on this page" : ""}.`,
+      `${totals}${next || token || truncated ? " on this page" : ""}.`,
       truncated && ` It is too large to show in full. ${NARROW}`,
       token && link(view.href({ token: null }), "First page"),
       next && link(view.href({ token: next }), "Next page"),
     ),
   ];
+}
+
+/** The first changes that the transaction would make to the table if it committed now. */
+export async function precommitChanges(api, { db, table }, txn_id) {
+  const params = { txn_id, mode: "net", before: true, limit: 2 * PAGE_ROWS + 1 };
+  const [{ names }, { rows, truncated }] = await Promise.all([
+    scan(api, { db, table }, { txn_id, limit: 1 }),
+    api.rows([db, table, "_changes"], params, params.limit),
+  ]);
+  if (rows.length === 0 && !truncated) {
+    return empty("No difference", "The transaction would leave the rows as they are.");
+  }
+  // An update is two rows, so a change ends at any row other than an update_before.
+  const ends = rows.flatMap((row, i) => (operation(row) === "update_before" ? [] : [i + 1]));
+  const shown = rows.slice(0, ends.slice(0, PAGE_ROWS).at(-1) ?? 0);
+  const { element, totals } = changeGrid(names, shown);
+  if (!truncated && shown.length === rows.length) return [element, footer(`${totals}.`)];
+  const command = `tidegate diff ${shellWord(`${db}.${table}`)} --txn ${txn_id}`;
+  const note = h("span", `Only the first changes: ${totals}. To see all: `, h("code", command));
+  return [element, footer(note)];
 }

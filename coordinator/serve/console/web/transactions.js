@@ -4,6 +4,7 @@ import { badge, confirmAction, empty, facts, h, heading, muted, notice } from ".
 import { count, duration, time } from "./format.js";
 import { filterField, pagedGrid } from "./list.js";
 import { fullName, tableLink } from "./tables.js";
+import { pageHref } from "./url.js";
 
 const PUBLISH_STUCK_MS = 30_000;
 const CLIENT_STUCK_MS = 600_000;
@@ -26,7 +27,7 @@ function state(txn) {
   return [badge("info", txn.state), stuck && [" ", badge("warn", "Stuck"), h("p.hint", stuck)]];
 }
 
-function abortButton(view, txn) {
+export function abortButton(view, txn, onAborted) {
   const onclick = () =>
     confirmAction({
       title: `Abort transaction ${txn.txn}?`,
@@ -37,9 +38,18 @@ function abortButton(view, txn) {
           notice("warn", "A job that has checkpointed this transaction will not resend its rows."),
       ],
       verb: "Abort transaction",
-      action: () => view.api.abort(txn).then(() => view.reload()),
+      action: () => view.api.finish(txn, "abort").then(onAborted),
     });
   return h("button", { onclick, "aria-label": `Abort ${txn.label}` }, "Abort…");
+}
+
+function actions(view, txn) {
+  const href = pageHref(["transactions", txn.txn]);
+  const review = h("a", { href, "aria-label": `Review ${txn.label}` }, "Review");
+  return [
+    txn.state === "PRECOMMITTED" && [review, " "],
+    abortButton(view, txn, () => view.reload()),
+  ];
 }
 
 export function transactionsPage(view) {
@@ -53,7 +63,7 @@ export function transactionsPage(view) {
     ["State", state],
     ["Time in state", (txn) => duration(txn.state_ms * 1000), "number"],
     ["Rows", (txn) => count(txn.rows), "number", (txn) => txn.rows],
-    ["", (txn) => !isCommitted(txn.state) && abortButton(view, txn), "number"],
+    ["", (txn) => !isCommitted(txn.state) && actions(view, txn), "number"],
   ];
   const text = (txn) =>
     [txn.txn, txn.label, txn.user, txn.state, ...tablesOf(txn).map(fullName)].join(" ");
