@@ -3,16 +3,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "client/cli/export_wait.h"
 #include "client/cli/table_print.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 
+/* Longer than a round retries an unreachable location. The first round of a large table takes longer still. */
+enum { FIRST_ROUND_WAIT_S = 30 };
+
 struct export_call {
     struct cli_connect connect;
     const char *name;
+    const char *created; /* the name of the job, if the statement creates one */
     struct string_list properties;
     bool is_s3, as_json;
     struct buf statement;
@@ -81,6 +87,20 @@ static void print_jobs(const struct json_value *result)
         table_print_vertical(result, stdout);
 }
 
+/* Uses a client of its own, so that the response to CREATE EXPORT stays valid. */
+static int wait_for_first_round(const struct export_call *call, struct tg_errmsg *msg)
+{
+    struct client *client;
+
+    if (cli_connect(&call->connect, &client) != CLI_OK)
+        return tg_fail(msg, TG_REFUSED, "created the export, but could not check it");
+    const int err =
+        export_wait_first_round(client, call->connect.db, call->created,
+                                MIN(call->connect.timeout_s, FIRST_ROUND_WAIT_S) * 1000, msg);
+    client_close(client);
+    return err;
+}
+
 static int run(struct export_call *call, bool lists)
 {
     struct tg_errmsg msg = {0};
@@ -92,7 +112,8 @@ static int run(struct export_call *call, bool lists)
     TG_CHECK_MEMORY(statement != NULL);
     if (rc != CLI_OK)
         return rc;
-    if (client_sql(client, call->connect.db, statement, &data, &msg) != 0) {
+    if (client_sql(client, call->connect.db, statement, &data, &msg) != 0 ||
+        (call->created != NULL && wait_for_first_round(call, &msg) != 0)) {
         rc = cli_failed(&msg);
     } else if (call->as_json) {
         rc = cli_print_json(data, &msg) == 0 ? CLI_OK : cli_failed(&msg);
@@ -138,6 +159,7 @@ static const char *write_statement(struct export_call *call, struct cli_args *ar
     if (creates) {
         const char *location = args->items[args->count - 1];
 
+        call->created = call->name != NULL ? call->name : object;
         buf_append_str(out, is_database ? " ON DATABASE" : " ON ");
         if (!is_database)
             ascii_backquote(object, out);
@@ -200,6 +222,7 @@ int cli_export(int argc, char **argv)
         "  list [DB.NAME]            show the jobs, their lag and their errors\n"
         "  pause, resume DB.NAME     halt a job, or let it continue\n"
         "  stop DB.NAME              end a job; its files stay\n\n"
+        "create waits up to 30 seconds for the first round, and fails if that round does.\n"
         "For S3, create stores AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN,\n"
         "AWS_REGION and AWS_ENDPOINT_URL in the job, unless s3.access_key or s3.credentials is "
         "given.",

@@ -35,7 +35,7 @@ def test_job_and_catalog(cluster):
         assert response.status == status, response.text()
         return response.json()
 
-    export("create", "d.t", f"{c.top}/elsewhere", "--name", "refused")
+    c.sql(f"CREATE EXPORT d.refused ON t TO '{c.top}/elsewhere'")
     export("create", "d.t", f"{lake}/t", "--property", "interval=1")
     tide.wait_until("the table is exported", lambda: int(export("list", "d.t")[0]["Rows"]) == 2)
     tide.wait_until("the folder is refused", lambda: export("list", "d.refused")[0]["Reason"])
@@ -90,6 +90,48 @@ def test_job_and_catalog(cluster):
     export("stop", "d.t")
     assert c.sql("SHOW HOLDS FROM d.u")["data"] == []
     get("namespaces/d/tables/u", "root:", 404)
+
+
+@pytest.mark.parametrize("source, name", [("d.t", "d.t"), ("d", "d.lake")])
+def test_create_waits_for_the_first_round(cluster, source, name):
+    c = cluster()
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (k INT) DUPLICATE KEY(k)")
+    c.sql("INSERT INTO d.t VALUES (1)")
+
+    def create(location, status):
+        return tide.run(
+            "tidegate", "export", "create", source, location, "--url", c.address(), status=status
+        )
+
+    output = create(f"{c.top}/elsewhere", 1)
+    assert f"stopped export {name}" in output and "export_folders" in output
+    assert c.sql("SHOW EXPORT")["data"] == []
+    assert create(f"{c.folder}/exports/x", 0) == "ok\n"
+    assert list(Path(c.folder, "exports").rglob("*.metadata.json"))
+
+
+def test_create_reports_a_first_round_that_has_not_ended(cluster):
+    c = cluster(1, 1, failpoints=True)
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (k INT) DUPLICATE KEY(k)")
+    command = "export", "create", "d.t", f"{c.folder}/exports/x", "--wait", 2, "--url", c.address()
+    with c.participants[0].hold("export.loaded"):
+        assert "is still running" in tide.run("tidegate", *command)
+
+
+def test_create_reports_a_table_that_cannot_be_exported(cluster):
+    c = cluster()
+    c.sql("CREATE DATABASE d")
+    for table in "t", "u":
+        c.sql(f"CREATE TABLE d.{table} (k INT) DUPLICATE KEY(k)")
+    lake = Path(c.folder, "exports", "x")
+    lake.mkdir(parents=True)
+    (lake / "u").mkdir()
+    (lake / "u" / "metadata").mkdir()
+    (lake / "u" / "metadata" / "v1.metadata.json").write_text("{}")
+    output = tide.run("tidegate", "export", "create", "d", lake, "--url", c.address(), status=1)
+    assert "remains until" in output and "could not export 1 of its tables" in output
 
 
 @pytest.mark.parametrize("source", ["t", "DATABASE"])

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Judges a new export by its first row in SHOW EXPORT, which for a database has the totals. */
+#include "client/cli/export_wait.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/cli/table_print.h"
+#include "common/base/ascii.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+
+enum { POLL_US = 100000 };
+
+struct export_status {
+    bool is_running;
+    bool has_exported;      /* a round has ended */
+    struct tg_errmsg error; /* "" without one */
+};
+
+static int run_on_export(struct client *client, const char *db, const char *start, const char *name,
+                         const struct json_value **result, struct tg_errmsg *msg)
+{
+    struct buf statement = BUF_INIT;
+
+    buf_append_str(&statement, start);
+    ascii_backquote(name, &statement);
+    TG_CHECK_MEMORY(buf_cstr(&statement) != NULL);
+    const int err = client_sql(client, db, buf_cstr(&statement), result, msg);
+    buf_close(&statement);
+    return err;
+}
+
+/* The text in a column of the first row; empty for NULL. */
+static struct slice first_cell(const struct json_value *result, const char *name)
+{
+    const struct json_value *row = json_value_at(json_value_get(result, "data"), 0);
+    size_t index = 0;
+
+    JSON_FOR_EACH (column, json_value_get(result, "meta")) {
+        if (slice_equal_str(member_text(column, "name"), name))
+            return json_value_text(json_value_at(row, index));
+        index++;
+    }
+    return slice_str("");
+}
+
+static int read_status(struct client *client, const char *db, const char *name,
+                       struct export_status *status, struct tg_errmsg *msg)
+{
+    const struct json_value *result;
+    const int err = run_on_export(client, db, "SHOW EXPORT FOR ", name, &result, msg);
+
+    if (err != 0)
+        return err;
+    if (first_cell(result, "State").len == 0)
+        return tg_fail(msg, TG_REFUSED, "it has been stopped");
+    const bool is_database = slice_equal_str(first_cell(result, "TableName"), "*");
+
+    status->is_running = !slice_equal_str(first_cell(result, "State"), "PAUSED");
+    status->has_exported = is_database
+                               ? first_cell(result, "SetTime").len > 0
+                               : !slice_equal_str(first_cell(result, "MetadataNumber"), "0");
+    ascii_copy(status->error.text, sizeof status->error.text,
+               first_cell(result, status->is_running ? "LastError" : "Reason"));
+    return 0;
+}
+
+int export_wait_first_round(struct client *client, const char *db, const char *name,
+                            uint64_t timeout_ms, struct tg_errmsg *msg)
+{
+    const uint64_t deadline_ms = clock_monotonic_ms(clock_system()) + timeout_ms;
+    struct export_status status = {0};
+    const struct json_value *result;
+    int err;
+
+    while ((err = read_status(client, db, name, &status, msg)) == 0 && status.is_running &&
+           !status.has_exported && clock_monotonic_ms(clock_system()) < deadline_ms)
+        usleep(POLL_US);
+    if (err != 0)
+        return tg_wrap(msg, err, "created export %s.%s, but could not check it", db, name);
+    if (!status.is_running && run_on_export(client, db, "STOP EXPORT ", name, &result, msg) == 0)
+        return tg_fail(msg, TG_REFUSED, "stopped export %s.%s, because its first round failed: %s",
+                       db, name, status.error.text);
+    if (!status.is_running || status.error.text[0] != '\0')
+        return tg_fail(msg, TG_REFUSED,
+                       "export %s.%s was created and remains until `tidegate export stop`, but its "
+                       "first round failed: %s",
+                       db, name, status.error.text);
+    if (!status.has_exported)
+        fprintf(stderr,
+                "warning: the first round has met no error in %" PRIu64
+                " s, and is still running; follow it with: tidegate export list %s.%s\n",
+                timeout_ms / 1000, db, name);
+    return 0;
+}
