@@ -142,7 +142,7 @@ tidegate_module(client/local_cluster USES client)
 tidegate_module(client/import        USES client formats/arrow formats/parquet)
 tidegate_module(client/backup        USES client/import formats/arrow common/s3 FOREIGN dep_zstd
                                      dep_crypto)
-tidegate_module(client/cli           USES client/backup client/local_cluster FOREIGN dep_edit)
+tidegate_module(client/cli           USES client/backup client/local_cluster sql/select FOREIGN dep_edit)
 tidegate_module(client/mirror        USES client/cli FOREIGN dep_pq)
 tidegate_program(tidegate client/cli)
 tidegate_program(tidegate-mirror client/mirror)

@@ -53,6 +53,8 @@ struct client {
     unsigned address_count;
     unsigned current; /* the address to try first */
     uint64_t timeout_ms;
+    size_t body_bytes_max;
+    const atomic_bool *canceled; /* may be NULL */
     char *ca_file;
     struct json_doc *doc; /* of the last client_call or client_sql */
     bool no_redirects;
@@ -184,11 +186,12 @@ static size_t on_header(char *line, size_t size, size_t count, void *data)
 
 static size_t on_download(char *bytes, size_t size, size_t count, void *data)
 {
-    struct request *request = data;
+    struct client *client = data;
+    struct request *request = &client->request;
     size_t len = size * count;
 
     if (!request->streaming)
-        return append_bounded(request, &request->reply->body, CLIENT_BODY_BYTES_MAX, bytes, len);
+        return append_bounded(request, &request->reply->body, client->body_bytes_max, bytes, len);
     if (!request->sink(request->data, bytes, len))
         request->err = tg_fail(request->msg, TG_CANCELED, "download canceled");
     request->active_ms = now_ms();
@@ -241,6 +244,8 @@ static int on_progress(void *data, curl_off_t receive_total, curl_off_t received
 
     (void)receive_total;
     (void)send_total;
+    if (request->err == 0 && client->canceled != NULL && *client->canceled)
+        request->err = tg_fail(request->msg, TG_CANCELED, "request canceled");
     if (received + sent != request->transferred ||
         (request->is_statement && request->connected && request->err == 0 &&
          now - request->active_ms > client->timeout_ms && peer_is_live(client)))
@@ -279,7 +284,7 @@ static bool configure(struct client *client, const struct client_options *option
            SET(client, BUFFERSIZE, (long)DOWNLOAD_BUFFER_BYTES) &&
            SET(client, UPLOAD_BUFFERSIZE, (long)UPLOAD_BUFFER_BYTES) &&
            SET(client, HEADERFUNCTION, on_header) && SET(client, HEADERDATA, client) &&
-           SET(client, WRITEFUNCTION, on_download) && SET(client, WRITEDATA, &client->request) &&
+           SET(client, WRITEFUNCTION, on_download) && SET(client, WRITEDATA, client) &&
            SET(client, READFUNCTION, on_upload) && SET(client, READDATA, &client->request) &&
            SET(client, XFERINFOFUNCTION, on_progress) && SET(client, XFERINFODATA, client) &&
            SET(client, PREREQFUNCTION, on_connected) && SET(client, PREREQDATA, &client->request) &&
@@ -336,6 +341,10 @@ static int parse_addresses(const char *list, bool https, struct client *client,
 int client_open(const struct client_options *options, struct client **out, struct tg_errmsg *msg)
 {
     struct client initial = {.timeout_ms = options->timeout_ms,
+                             .body_bytes_max = options->body_bytes_max != 0
+                                                   ? options->body_bytes_max
+                                                   : CLIENT_BODY_BYTES_MAX,
+                             .canceled = options->canceled,
                              .no_redirects = options->no_redirects};
     int err = parse_addresses(options->url, has_ca(options), &initial, msg);
 

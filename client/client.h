@@ -6,6 +6,7 @@
 #ifndef TG_CLIENT_CLIENT_H
 #define TG_CLIENT_CLIENT_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -34,6 +35,10 @@ struct client_options {
     /* CA certificates (PEM) to trust instead of the system's, or NULL or "". Makes https the default
      * scheme. A redirect from https to http is never followed. */
     const char *ca_file;
+    /* Of a buffered response; 0 for CLIENT_BODY_BYTES_MAX. After TG_TOO_LARGE, the reply has the start. */
+    size_t body_bytes_max;
+    /* NULL, or a flag that outlives the client. Once it is set, requests end with TG_CANCELED within a second. */
+    const atomic_bool *canceled;
 };
 
 struct http_reply {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate diff: prints the net changes between two versions as removed and added lines. */
+/* tidegate diff: prints the net changes between two versions, or those of a precommitted
+ * transaction, as removed and added lines. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -27,12 +28,14 @@ struct revision {
 struct diff {
     struct cli_connect connect;
     const char *table, *columns, *where, *partitions;
+    const char *label, *txn; /* of a precommitted transaction, instead of `from` and `to` */
     bool stat, color;
     struct revision from, to;
     bool reversed; /* the server only compares forward */
     bool has_heading;
-    struct buf line;   /* incomplete */
-    struct buf before; /* the fields of an update's old row */
+    struct http_reply reply; /* with the changes */
+    struct buf line;         /* incomplete */
+    struct buf before;       /* the fields of an update's old row */
     uint64_t inserted, updated, deleted;
 };
 
@@ -118,11 +121,33 @@ static int resolve(struct client *client, const struct diff *d, const char *text
     return rc == CLI_OK ? fetch_column_ids(client, d, out) : rc;
 }
 
+static bool is_of_precommit(const struct diff *d)
+{
+    return d->label != NULL || d->txn != NULL;
+}
+
+/* The version under a transaction can change at any time, so only the response with the changes has it. */
+static void read_precommit(const struct diff *d, char base[NUMBER_BYTES], char txn[NUMBER_BYTES])
+{
+    base[0] = txn[0] = '\0';
+    (void)http_reply_header(&d->reply, "X-Tidegate-Base-Version", base, NUMBER_BYTES);
+    (void)http_reply_header(&d->reply, "X-Tidegate-Txn-Id", txn, NUMBER_BYTES);
+}
+
 static void print_heading(struct diff *d)
 {
-    if (!d->has_heading)
+    char base[NUMBER_BYTES], txn[NUMBER_BYTES];
+
+    if (d->has_heading)
+        return;
+    if (is_of_precommit(d)) {
+        read_precommit(d, base, txn);
+        printf("--- %s.%s  version %s\n+++ %s.%s  transaction %s, precommitted\n", d->connect.db,
+               d->table, base, d->connect.db, d->table, txn);
+    } else {
         printf("--- %s.%s  version %s  %s\n+++ %s.%s  version %s  %s\n", d->connect.db, d->table,
                d->from.version, d->from.time, d->connect.db, d->table, d->to.version, d->to.time);
+    }
     d->has_heading = true;
 }
 
@@ -228,29 +253,45 @@ static bool take_lines(void *data, const void *bytes, size_t len)
     return err == 0;
 }
 
+static void print_stat(const struct diff *d)
+{
+    char base[NUMBER_BYTES], txn[NUMBER_BYTES];
+
+    if (is_of_precommit(d)) {
+        read_precommit(d, base, txn);
+        printf("%s.%s %s..transaction %s: ", d->connect.db, d->table, base, txn);
+    } else {
+        printf("%s.%s %s..%s: ", d->connect.db, d->table, d->from.version, d->to.version);
+    }
+    printf("%" PRIu64 " inserted, %" PRIu64 " updated, %" PRIu64 " deleted\n", d->inserted,
+           d->updated, d->deleted);
+}
+
 static int print_diff(struct client *client, struct diff *d)
 {
     struct buf target = BUF_INIT;
-    struct http_reply reply = {0};
 
-    print_columns(d);
-    print_replaced_columns(d);
-    d->reversed = strtoull(d->from.version, NULL, 10) > strtoull(d->to.version, NULL, 10);
     client_target(&target, d->connect.db, d->table, "_changes");
     cli_parameter(&target, "mode", "net");
-    add_table_id(d, &target);
     cli_parameter(&target, "before", "true");
-    cli_parameter(&target, "after", d->reversed ? d->to.version : d->from.version);
-    cli_parameter(&target, "until", d->reversed ? d->from.version : d->to.version);
+    if (is_of_precommit(d)) {
+        cli_parameter(&target, "label", d->label);
+        cli_parameter(&target, "txn_id", d->txn);
+    } else {
+        print_columns(d);
+        print_replaced_columns(d);
+        d->reversed = strtoull(d->from.version, NULL, 10) > strtoull(d->to.version, NULL, 10);
+        add_table_id(d, &target);
+        cli_parameter(&target, "after", d->reversed ? d->to.version : d->from.version);
+        cli_parameter(&target, "until", d->reversed ? d->from.version : d->to.version);
+    }
     cli_parameter(&target, "columns", d->columns);
     cli_parameter(&target, "where", d->where);
     cli_parameter(&target, "partitions", d->partitions);
-    int rc = cli_download(client, &target, take_lines, d, &reply);
+    int rc = cli_download(client, &target, take_lines, d, &d->reply);
     if (rc == CLI_OK && d->stat)
-        printf("%s.%s %s..%s: %" PRIu64 " inserted, %" PRIu64 " updated, %" PRIu64 " deleted\n",
-               d->connect.db, d->table, d->from.version, d->to.version, d->inserted, d->updated,
-               d->deleted);
-    http_reply_close(&reply);
+        print_stat(d);
+    http_reply_close(&d->reply);
     buf_close(&d->line);
     buf_close(&d->before);
     return rc;
@@ -263,14 +304,18 @@ int cli_diff(int argc, char **argv)
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(d.connect),
         {"table", 't', CLI_TEXT, &d.table, 0, "NAME", "with --db, instead of DB.TABLE"},
+        {"label", 'l', CLI_TEXT, &d.label, 0, "TEXT",
+         "a precommitted transaction, instead of FROM and TO"},
+        {"txn", 0, CLI_TEXT, &d.txn, 0, "ID", "the same, by the transaction's ID"},
         {"columns", 'c', CLI_TEXT, &d.columns, 0, "A,B", "print only these columns"},
         {"where", 0, CLI_ANY_TEXT, &d.where, 0, "CONDITION", "compare only rows that match"},
         {"partitions", 0, CLI_TEXT, &d.partitions, 0, "P,Q", "compare only these partitions"},
         {"stat", 0, CLI_BOOL, &d.stat, 0, NULL, "print only the numbers of rows"}};
     const struct cli_usage usage = {
-        "tidegate diff DB.TABLE [FLAGS] FROM [TO]",
+        "tidegate diff DB.TABLE [FLAGS] {FROM [TO] | --label TEXT | --txn ID}",
         "Prints the rows that only FROM has (-) and that only TO has (+), in key order.\n"
-        "Each is a version, a time or a savepoint. TO defaults to the latest version.",
+        "Each is a version, a time or a savepoint. TO defaults to the latest version.\n"
+        "With --label or --txn, it prints what that transaction would change if it committed now.",
         flags, sizeof flags / sizeof flags[0]};
     struct client *client;
     struct cli_args args;
@@ -278,13 +323,16 @@ int cli_diff(int argc, char **argv)
 
     if (rc != CLI_OK)
         return rc;
-    if (!cli_take_table(&args, 0, &d.connect, &d.table) || args.count < 1 || args.count > 2)
-        return cli_usage_error(&usage, "DB.TABLE and one or two versions are required");
+    if (!cli_take_table(&args, 0, &d.connect, &d.table) || args.count > 2 ||
+        (args.count > 0) + (d.label != NULL) + (d.txn != NULL) != 1)
+        return cli_usage_error(
+            &usage, "expected DB.TABLE, and either one or two versions, --label or --txn");
     rc = cli_connect(&d.connect, &client);
     if (rc != CLI_OK)
         return rc;
-    rc = resolve(client, &d, args.items[0], &d.from);
-    if (rc == CLI_OK)
+    if (args.count > 0)
+        rc = resolve(client, &d, args.items[0], &d.from);
+    if (args.count > 0 && rc == CLI_OK)
         rc = resolve(client, &d, args.count > 1 ? args.items[1] : NULL, &d.to);
     if (rc == CLI_OK)
         rc = print_diff(client, &d);

@@ -10,6 +10,7 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "client/cli/load_check.h"
 #include "client/cli/load_files.h"
 #include "client/cli/progress_bar.h"
 #include "client/import/upload.h"
@@ -135,6 +136,8 @@ static const char *flag_of_other_form(const struct load_flags *f)
         const char *name;
         bool is_given;
     } flags[] = {{"create", o->create},
+                 {"check", o->checks.count > 0},
+                 {"if-unchanged", o->if_unchanged},
                  {"key", o->key != NULL},
                  {"dry-run", o->dry_run},
                  {"strict", o->strict},
@@ -272,6 +275,16 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
         return cli_usage_error(usage, "-H '%s' needs --raw; otherwise use its flag", reserved);
     if (f->files.lenient && (f->files.strict || f->files.allow_rounding))
         return cli_usage_error(usage, "--lenient excludes --strict and --allow-rounding");
+    for (size_t i = 0; i < f->files.checks.count; i++) {
+        const char *query = f->files.checks.items[i];
+        struct tg_errmsg msg = {0};
+
+        if (load_check_validate(f->connect.db, f->files.table, query, &msg) != 0)
+            return cli_usage_error(usage, "--check '%s': %s", query, msg.text);
+    }
+    if (f->files.if_unchanged && (f->files.checks.count == 0 || f->files.two_phase))
+        return cli_usage_error(usage, "--if-unchanged needs --check; with --two-phase, give it to "
+                                      "tidegate txn commit instead");
     if (f->txn != NULL)
         return cli_usage_error(usage, "--txn needs --raw");
     if (f->files.create ? f->columns != NULL : f->files.key != NULL)
@@ -423,6 +436,10 @@ int cli_load(int argc, char **argv)
         {"overwrite", 0, CLI_BOOL, &f.overwrite, 0, NULL,
          "replace the table, or --partitions; '*' means those that get rows"},
         CLI_CONDITION_TABLE(f.condition),
+        {"check", 0, CLI_LIST, &o->checks, 0, "QUERY",
+         "commit only if this SELECT, which sees the load, returns no row; may be repeated"},
+        {"if-unchanged", 0, CLI_BOOL, &o->if_unchanged, 0, NULL,
+         "with --check: fail if the table changes between the checks and the commit"},
         {"parallel", 'j', CLI_UINT, &o->parallel, UPLOAD_THREADS_MAX, "N",
          "files sent at once (default 4)"},
         {"two-phase", 0, CLI_BOOL, &o->two_phase, 0, NULL, "precommit only; commit it with txn"},

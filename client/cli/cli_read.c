@@ -14,6 +14,7 @@ struct read_flags {
     const char *version;
     const char *as_of;
     const char *savepoint;
+    const char *label, *txn;
     const char *partitions;
     const char *columns;
     const char *where;
@@ -50,6 +51,9 @@ struct read_flags {
     {"savepoint", 0, CLI_TEXT, &(read).savepoint, 0, "NAME", "as of that savepoint"},             \
     {"as-of", 'a', CLI_TIME, &(read).as_of, 0, "TIME",                                            \
      "as of that time: 2026-01-31T12:00:00+01:00, microseconds, or 10m ago (s, m, h, d)"},       \
+    {"label", 'l', CLI_TEXT, &(read).label, 0, "TEXT",                                            \
+     "as if that precommitted transaction had committed"},                                        \
+    {"txn", 0, CLI_TEXT, &(read).txn, 0, "ID", "the same, by the transaction's ID"},              \
     {"deleted", 0, CLI_BOOL, &(read).deleted, 0, NULL, "include deleted rows, marked _deleted"},  \
     {"explain", 0, CLI_BOOL, &(read).explain, 0, NULL, "count the blocks read and skipped"},      \
     {"key-order", 'o', CLI_BOOL, &(read).in_order, 0, NULL, "rows in key order"}
@@ -83,6 +87,8 @@ static int print_page(struct client *client, const struct read_flags *read, cons
     cli_parameter(&target, "version", read->version);
     cli_parameter(&target, "as_of", read->as_of);
     cli_parameter(&target, "savepoint", read->savepoint);
+    cli_parameter(&target, "label", read->label);
+    cli_parameter(&target, "txn_id", read->txn);
     cli_parameter(&target, "order", read->in_order ? "key" : NULL);
     cli_parameter(&target, "include_deleted", read->deleted ? "true" : NULL);
     cli_parameter(&target, "explain", read->explain ? "true" : NULL);

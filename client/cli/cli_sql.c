@@ -23,19 +23,19 @@ struct shell {
     struct client *client;
     const char *db;
     char used_db[NAME_BYTES];
-    bool as_json;
+    bool as_json, as_csv;
     const char *source; /* the name of the script, for error messages; may be NULL */
     struct sql_script script;
 };
 
-static void print_no_effect(const struct json_value *list)
+static void print_no_effect(const struct json_value *list, FILE *out)
 {
     for (size_t i = 0; list != NULL && i < json_value_count(list); i++) {
         struct slice text = json_value_text(json_value_at(list, i));
         const char *remark = result_note_remark(text);
 
-        printf("note: %.*s%s%s\n", (int)text.len, (const char *)text.data,
-               remark[0] != '\0' ? " " : "", remark);
+        fprintf(out, "note: %.*s%s%s\n", (int)text.len, (const char *)text.data,
+                remark[0] != '\0' ? " " : "", remark);
     }
 }
 
@@ -63,11 +63,20 @@ static bool is_empty(const char *statement)
     return empty;
 }
 
+/* Returns false if the statement has no result set. */
+static bool print_rows(const struct shell *shell, const struct json_value *data)
+{
+    if (shell->as_csv)
+        return table_print_csv(data, stdout);
+    return shell->script.vertical ? table_print_vertical(data, stdout) : table_print(data, stdout);
+}
+
 static int run_statement(struct shell *shell)
 {
     struct tg_errmsg msg = {0};
     const struct json_value *data = NULL;
     const char *statement = buf_cstr(&shell->script.statement);
+    FILE *remarks = shell->as_csv ? stderr : stdout; /* they would pass for rows of CSV */
     char db[NAME_BYTES];
 
     TG_CHECK_MEMORY(statement != NULL);
@@ -94,15 +103,15 @@ static int run_statement(struct shell *shell)
         unsigned long long rows = client_json_uint(data, "affected_rows");
         unsigned long long changed = client_json_uint(data, "changed_values");
 
-        printf("ok, %llu row%s\n", rows, rows == 1 ? "" : "s");
-        print_no_effect(json_value_get(data, "no_effect"));
+        fprintf(remarks, "ok, %llu row%s\n", rows, rows == 1 ? "" : "s");
+        print_no_effect(json_value_get(data, "no_effect"), remarks);
         if (client_json_uint(data, "expired_rows") > 0)
             fprintf(stderr, "warning: the table's row TTL already hides some of the rows\n");
         if (changed > 0)
             fprintf(stderr, "warning: rounded %llu value%s\n", changed, changed == 1 ? "" : "s");
-    } else if (!(shell->script.vertical ? table_print_vertical : table_print)(data, stdout)) {
-        puts("ok");
-        print_no_effect(json_value_get(data, "no_effect"));
+    } else if (!print_rows(shell, data)) {
+        fputs("ok\n", remarks);
+        print_no_effect(json_value_get(data, "no_effect"), remarks);
     }
     return err == 0 ? CLI_OK : cli_failed(&msg);
 }
@@ -237,6 +246,8 @@ int cli_sql(int argc, char **argv)
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(connect),
         {"file", 'f', CLI_LIST, &files, 0, "FILE", "run a script first; may be repeated"},
+        {"csv", 0, CLI_BOOL, &shell.as_csv, 0, NULL,
+         "print rows as CSV with a header; NULL is \\N"},
         {"json", 0, CLI_BOOL, &shell.as_json, 0, NULL, "print the result as JSON, not as a table"}};
     const struct cli_usage usage = {
         "tidegate sql [FLAGS] [STATEMENT...]",
@@ -247,6 +258,8 @@ int cli_sql(int argc, char **argv)
     struct cli_args args;
     int rc = cli_flags_parse(&usage, argc, argv, &args);
 
+    if (rc == CLI_OK && shell.as_csv && shell.as_json)
+        return cli_usage_error(&usage, "--csv and --json are mutually exclusive");
     if (rc != CLI_OK || (rc = cli_connect(&connect, &shell.client)) != CLI_OK)
         return rc;
     shell.db = connect.db;

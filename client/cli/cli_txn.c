@@ -6,13 +6,15 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 #include "client/cli/table_print.h"
+#include "client/cli/txn_list.h"
 #include "common/base/doris_status.h"
+#include "common/proto/txn_2pc_response.h"
 
 struct txn_call {
     const char *label;
     const char *txn;
     const char *timeout;
-    bool all;
+    bool all, if_unchanged, as_json;
     struct cli_condition condition;
 };
 
@@ -105,6 +107,13 @@ static bool is_operation(const char *word)
     return false;
 }
 
+/* Whether a flag was given that selects or changes transactions. */
+static bool is_about_one(const struct txn_call *call)
+{
+    return call->label != NULL || call->txn != NULL || call->timeout != NULL || call->all ||
+           call->if_unchanged || call->condition.version != NULL || call->condition.since != NULL;
+}
+
 int cli_txn(int argc, char **argv)
 {
     struct cli_connect connect = CLI_CONNECT_INIT;
@@ -115,6 +124,9 @@ int cli_txn(int argc, char **argv)
         {"txn", 0, CLI_TEXT, &call.txn, 0, "ID", "the transaction's ID"},
         {"all", 0, CLI_BOOL, &call.all, 0, NULL, "dismiss: all expired precommits of the database"},
         CLI_CONDITION_TABLE(call.condition),
+        {"if-unchanged", 0, CLI_BOOL, &call.if_unchanged, 0, NULL,
+         "commit only if none of its tables changed since the precommit"},
+        {"json", 0, CLI_BOOL, &call.as_json, 0, NULL, "list: print the result as JSON"},
         {"timeout", 0, CLI_TEXT, &call.timeout, 0, "SECONDS",
          "begin: abort unless precommitted or committed within this time"}};
     const struct cli_usage usage = {
@@ -122,7 +134,8 @@ int cli_txn(int argc, char **argv)
         "Applies an operation to a transaction and prints the response. state needs a\n"
         "coordinator and prints UNKNOWN, PREPARE, PRECOMMITTED, COMMITTED, VISIBLE or ABORTED.\n"
         "Repeating a commit succeeds. dismiss needs a coordinator and --txn or --all, and removes\n"
-        "an expired precommit from the status.",
+        "an expired precommit from the status.\n\n"
+        "tidegate txn list [--db NAME] prints the unfinished transactions, the oldest first.",
         flags, sizeof flags / sizeof flags[0]};
     struct client *client;
     struct cli_args args;
@@ -133,11 +146,22 @@ int cli_txn(int argc, char **argv)
     if (args.count > 1)
         return cli_usage_error(&usage, "unexpected argument '%s'; pass a label with --label",
                                args.items[1]);
+    if (args.count == 1 && strcmp(args.items[0], "list") == 0)
+        return is_about_one(&call) ? cli_usage_error(&usage, "list takes only --db and --json")
+                                   : txn_list_print(&connect, call.as_json);
     if (args.count != 1 || !is_operation(args.items[0]))
         return cli_usage_error(&usage,
-                               "expected begin, precommit, commit, abort, state or dismiss");
+                               "expected begin, precommit, commit, abort, state, list or dismiss");
     if (connect.db[0] == '\0')
         return cli_usage_error(&usage, "--db is required");
+    if (call.as_json)
+        return cli_usage_error(&usage, "--json is only for list");
+    if (call.if_unchanged &&
+        (strcmp(args.items[0], "commit") != 0 || call.condition.version != NULL))
+        return cli_usage_error(&usage,
+                               "--if-unchanged is only for commit, and excludes --if-version");
+    if (call.if_unchanged)
+        call.condition.version = IF_VERSION_PRECOMMIT_TEXT;
     const bool dismisses = strcmp(args.items[0], "dismiss") == 0;
     if (dismisses && (call.label != NULL || call.all == (call.txn != NULL)))
         return cli_usage_error(&usage, "dismiss needs either --txn or --all");

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "client/cli/cli_connect.h"
+#include "client/cli/load_check.h"
 #include "client/cli/progress_bar.h"
 #include "client/cli/table_print.h"
 #include "client/import/destination.h"
@@ -440,6 +441,43 @@ static void warn_of_shared_keys(struct file_load *job, uint64_t loaded)
                 options->key, kept, loaded);
 }
 
+/* Precommits the transaction and runs the checks. Aborts it unless they all pass. */
+static int check_transaction(struct file_load *job)
+{
+    const struct load_files_options *options = job->options;
+    struct destination *d = &job->destination;
+    struct client_options client = options->client;
+
+    client.timeout_ms = MIN(client.timeout_ms, CONTROL_TIMEOUT_MS);
+    client.canceled = &interrupted;
+    int err = destination_end(d, "precommit");
+    if (err != 0)
+        tg_wrap(&d->msg, err, "the precommit failed");
+    else if ((err = load_check_run(d, &client, &options->checks, options->quiet)) == 0)
+        return 0;
+    const struct tg_errmsg reason = d->msg;
+    if (destination_end(d, "abort") != 0)
+        return tg_wrap(
+            &d->msg, err,
+            "%s, and transaction %" PRIu64
+            " may still have to be aborted with `tidegate txn abort --db %s --txn %" PRIu64 "`",
+            reason.text, d->txn, d->db, d->txn);
+    return tg_fail(&d->msg, err, "nothing was loaded, because %s%s", reason.text,
+                   job->columns.inferred ? "; the new table remains" : "");
+}
+
+/* Commits, or with --two-phase only precommits. A repeated precommit has no effect. */
+static int finish_transaction(struct file_load *job)
+{
+    struct destination *d = &job->destination;
+
+    if (interrupted && job->options->checks.count > 0)
+        return tg_fail(&d->msg, TG_CANCELED, "interrupted");
+    if (job->options->if_unchanged)
+        return destination_commit_unchanged(d);
+    return destination_end(d, job->options->two_phase ? "precommit" : "commit");
+}
+
 static int run_transaction(struct file_load *job)
 {
     const struct sigaction action = {.sa_handler = on_signal,
@@ -474,8 +512,11 @@ static int run_transaction(struct file_load *job)
                  : remedy,
             job->columns.inferred ? "; the new table remains" : "");
     }
+    /* The checks come first, so that the files of a refused load can be loaded again in another set. */
+    if (err == 0 && options->checks.count > 0 && (err = check_transaction(job)) != 0)
+        return err;
     if (err == 0 && (err = for_file_labels(job, destination_take_label)) == 0)
-        err = destination_end(d, options->two_phase ? "precommit" : "commit");
+        err = finish_transaction(job);
     if (err != 0) {
         struct tg_errmsg reason = d->msg;
         bool aborted = destination_end(d, "abort") == 0;
@@ -513,6 +554,8 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
     fflush(stdout);
     if (err != 0 || options->dry_run || (d->label == NULL && (err = derive_label(job)) != 0))
         return err;
+    if (options->checks.count > 0 && (err = load_check_free_label(d, options->label == NULL)) != 0)
+        return err;
     err = destination_begin(d);
     if (err == 0)
         return run_transaction(job);
@@ -524,6 +567,9 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
         printf("Already used: label %s, so nothing was loaded. If this input differs from that "
                "load's, give a new --label.\n",
                d->label);
+    fflush(stdout);
+    if (options->checks.count > 0)
+        fputs("warning: the checks were not run, because nothing was loaded\n", stderr);
     return 0;
 }
 

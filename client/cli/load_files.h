@@ -5,6 +5,7 @@
 
 #include "client/client.h"
 #include "client/import/survey.h"
+#include "client/string_list.h"
 
 struct load_files_options {
     struct client_options client;
@@ -16,6 +17,8 @@ struct load_files_options {
     const char *zone;    /* NULL for that of the table, or else the cluster's */
     const char *key;     /* as for column_list_print_definition */
     struct survey_options survey;
+    struct string_list checks; /* queries that must return no row before the commit */
+    bool if_unchanged; /* with `checks`: the table must not change between them and the commit */
     uint64_t parallel;
     bool create, dry_run, strict, two_phase, quiet;
     bool is_partial;     /* `headers` ask for a partial update */

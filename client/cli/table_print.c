@@ -8,6 +8,8 @@
 
 #include "client/client.h"
 
+enum { SHORT_CELL_BYTES = 4 * TABLE_WIDTH_MAX + 1 };
+
 /* Counts UTF-8 characters. */
 static size_t width_of(struct slice text)
 {
@@ -44,13 +46,28 @@ static void print_cell(struct slice text, size_t width, bool last, FILE *out)
         fprintf(out, "%*s", (int)(width - MIN(width, width_of(text))) + 2, "");
 }
 
-bool table_print(const struct json_value *value, FILE *out)
+/* The text of a cell. With `shortened`, a long text is truncated into that buffer. */
+static struct slice shown_text(const struct json_value *cell, char shortened[SHORT_CELL_BYTES])
+{
+    const struct slice text = cell_text(cell);
+    size_t len = 0;
+
+    if (shortened == NULL || width_of(text) <= TABLE_WIDTH_MAX)
+        return text;
+    while (width_of(slice_of(text.data, len + 1)) <= TABLE_WIDTH_MAX - strlen("..."))
+        len++;
+    snprintf(shortened, SHORT_CELL_BYTES, "%.*s...", (int)len, (const char *)text.data);
+    return slice_str(shortened);
+}
+
+static bool print_aligned(const struct json_value *value, size_t rows_max, char *shortened,
+                          FILE *out)
 {
     const struct json_value *meta = json_value_get(value, "meta");
     const struct json_value *rows = json_value_get(value, "data");
     size_t widths[TABLE_COLUMNS_MAX] = {0};
     size_t columns = json_value_count(meta);
-    const struct json_value *cell;
+    const struct json_value *row, *cell;
     struct json_iter iter;
     struct json_iter cells;
 
@@ -60,21 +77,91 @@ bool table_print(const struct json_value *value, FILE *out)
     json_iter_init(&iter, meta);
     for (size_t i = 0; json_iter_element(&iter, &cell); i++)
         widen(widths, i, json_value_text(json_value_get(cell, "name")));
-    JSON_FOR_EACH (row, rows) {
+    json_iter_init(&iter, rows);
+    for (size_t n = 0; n < rows_max && json_iter_element(&iter, &row); n++) {
         json_iter_init(&cells, row);
         for (size_t i = 0; json_iter_element(&cells, &cell); i++)
-            widen(widths, i, cell_text(cell));
+            widen(widths, i, shown_text(cell, shortened));
     }
     json_iter_init(&iter, meta);
     for (size_t i = 0; json_iter_element(&iter, &cell); i++)
         print_cell(json_value_text(json_value_get(cell, "name")), widths[i], i + 1 == columns, out);
     fputc('\n', out);
-    JSON_FOR_EACH (row, rows) {
+    json_iter_init(&iter, rows);
+    for (size_t n = 0; n < rows_max && json_iter_element(&iter, &row); n++) {
         json_iter_init(&cells, row);
         for (size_t i = 0; i < columns && json_iter_element(&cells, &cell); i++)
-            print_cell(cell_text(cell), widths[i], i + 1 == columns, out);
+            print_cell(shown_text(cell, shortened), widths[i], i + 1 == columns, out);
         fputc('\n', out);
     }
+    return true;
+}
+
+bool table_print(const struct json_value *value, FILE *out)
+{
+    return print_aligned(value, SIZE_MAX, NULL, out);
+}
+
+bool table_print_sample(const struct json_value *value, size_t rows_max, FILE *out)
+{
+    char shortened[SHORT_CELL_BYTES];
+
+    return print_aligned(value, rows_max, shortened, out);
+}
+
+/* Whether a reader of CSV would split the text, or take it for NULL or for a byte order mark. */
+static bool needs_quotes(struct slice text)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (text.data[i] == ',' || text.data[i] == '"' || text.data[i] == '\n' ||
+            text.data[i] == '\r')
+            return true;
+    return text.len == 0 || slice_equal_str(text, "\\N") ||
+           (text.len >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0);
+}
+
+static void print_csv_field(const struct json_value *cell, FILE *out)
+{
+    const struct slice text = cell_text(cell);
+
+    if (json_value_kind(cell) == JSON_NULL) {
+        fputs("\\N", out);
+    } else if (!needs_quotes(text)) {
+        fwrite(text.data, 1, text.len, out);
+    } else {
+        fputc('"', out);
+        for (size_t i = 0; i < text.len; i++) {
+            if (text.data[i] == '"')
+                fputc('"', out);
+            fputc(text.data[i], out);
+        }
+        fputc('"', out);
+    }
+}
+
+/* Prints the elements of an array as a line, or with a key, that member of each element. */
+static void print_csv_line(const struct json_value *array, const char *key, FILE *out)
+{
+    const char *separator = "";
+
+    JSON_FOR_EACH (element, array) {
+        fputs(separator, out);
+        print_csv_field(key != NULL ? json_value_get(element, key) : element, out);
+        separator = ",";
+    }
+    fputc('\n', out);
+}
+
+bool table_print_csv(const struct json_value *value, FILE *out)
+{
+    const struct json_value *meta = json_value_get(value, "meta");
+    const struct json_value *rows = json_value_get(value, "data");
+
+    if (json_value_kind(meta) != JSON_ARRAY || json_value_kind(rows) != JSON_ARRAY)
+        return false;
+    print_csv_line(meta, "name", out);
+    JSON_FOR_EACH (row, rows)
+        print_csv_line(row, NULL, out);
     return true;
 }
 

@@ -11,7 +11,11 @@ enum { TABLE_COLUMNS_MAX = 4096, TABLE_WIDTH_MAX = 60 /* longer cells do not wid
 
 /* Returns false, printing nothing, if value is not a result set. */
 bool table_print(const struct json_value *value, FILE *out);
-/* The same with a line for each column, and a blank line between rows. */
+/* The same for at most `rows_max` rows, with values truncated to TABLE_WIDTH_MAX characters. */
+bool table_print_sample(const struct json_value *value, size_t rows_max, FILE *out);
+/* Like table_print, but as CSV with a header, in the dialect of `tidegate scan`: NULL is \N. */
+bool table_print_csv(const struct json_value *value, FILE *out);
+/* Like table_print, with a line for each column, and a blank line between rows. */
 bool table_print_vertical(const struct json_value *value, FILE *out);
 
 /* Length of the longest value of `key` in an array of objects, but at least `min`. */

@@ -10,6 +10,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
+#include "common/proto/txn_2pc_response.h"
 #include "common/types/time_zone.h"
 
 enum { END_ATTEMPTS = 5, QUERY_BYTES = 1024 };
@@ -340,14 +341,24 @@ static int two_phase(struct destination *d, const char *headers)
     return err;
 }
 
+/* *state is valid until the next request. */
+static int get_label_state(struct destination *d, struct slice *state)
+{
+    char route[QUERY_BYTES];
+    const struct json_value *data;
+
+    snprintf(route, sizeof route, "get_load_state?label=%s", d->label);
+    const int err = call(d, "GET", NULL, route, &data);
+    *state = json_value_text(data);
+    return err;
+}
+
 static int check_label(struct destination *d, bool cancels)
 {
     char text[QUERY_BYTES];
     const struct json_value *data;
-
-    snprintf(text, sizeof text, "get_load_state?label=%s", d->label);
-    int err = call(d, "GET", NULL, text, &data);
-    struct slice state = json_value_text(data);
+    struct slice state;
+    int err = get_label_state(d, &state);
     bool is_open = slice_equal_str(state, "PREPARE");
     if (slice_equal_str(state, "VISIBLE") || slice_equal_str(state, "COMMITTED") ||
         (!cancels && slice_equal_str(state, "PRECOMMITTED")))
@@ -381,12 +392,12 @@ int destination_begin(struct destination *d)
     return err != 0 ? err : two_phase(d, text);
 }
 
-int destination_end(struct destination *d, const char *operation)
+static int end_transaction(struct destination *d, const char *operation, const char *condition)
 {
     char headers[128];
 
-    snprintf(headers, sizeof headers, "txn_operation: %s\r\ntxn_id: %" PRIu64 "\r\n", operation,
-             d->txn);
+    snprintf(headers, sizeof headers, "txn_operation: %s\r\ntxn_id: %" PRIu64 "\r\n%s", operation,
+             d->txn, condition);
     for (int attempt = 1;; attempt++) {
         int err = two_phase(d, headers);
 
@@ -396,4 +407,31 @@ int destination_end(struct destination *d, const char *operation)
             return err;
         sleep(1);
     }
+}
+
+int destination_end(struct destination *d, const char *operation)
+{
+    return end_transaction(d, operation, "");
+}
+
+int destination_commit_unchanged(struct destination *d)
+{
+    return end_transaction(d, "commit", "if_version: " IF_VERSION_PRECOMMIT_TEXT "\r\n");
+}
+
+int destination_is_precommitted(struct destination *d, bool *is_precommitted)
+{
+    struct slice state;
+    const int err = get_label_state(d, &state);
+
+    *is_precommitted = slice_equal_str(state, "PRECOMMITTED");
+    return err;
+}
+
+int destination_abort_label(struct destination *d)
+{
+    char headers[QUERY_BYTES];
+
+    snprintf(headers, sizeof headers, "txn_operation: abort\r\nlabel: %s\r\n", d->label);
+    return two_phase(d, headers);
 }

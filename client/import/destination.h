@@ -45,5 +45,10 @@ int destination_check_unrestored(struct destination *destination);
 int destination_check_loaded(struct destination *destination, bool is_derived);
 /* `operation` is "commit", "precommit" or "abort". Repeats the request if it gets no response. */
 int destination_end(struct destination *destination, const char *operation);
+/* Commits a precommitted transaction in that way, unless its table has changed since (TG_REFUSED). */
+int destination_commit_unchanged(struct destination *destination);
+/* These two are about whichever transaction has the label. */
+int destination_is_precommitted(struct destination *destination, bool *is_precommitted);
+int destination_abort_label(struct destination *destination);
 
 #endif

@@ -264,6 +264,47 @@ def test_if_version(cluster):
             tool(c, "txn", operation, "--txn", txn, status=status)
 
 
+def test_condition_on_the_commit_of_several_tables(cluster):
+    c = start(cluster)
+    c.sql("CREATE TABLE d.other LIKE d.u")
+
+    def refusal(txn, *flags):
+        message = tool(c, "txn", "commit", "--txn", txn, *flags, status=1)
+        assert not CONNECTOR_SUCCESS.search(message)
+        return message
+
+    def precommit(label, row):
+        txn, join = begin(c, label)
+        load(c, row, join)
+        load(c, row, join, "u")
+        load(c, "z1", table="u")  # before the precommit, so every check sees it
+        assert "has not been precommitted" in refusal(txn, "--if-unchanged")
+        tool(c, "txn", "precommit", "--txn", txn)
+        return txn
+
+    def now():
+        timeline = tide.request(c.address(), "GET", "/api/d/_timeline?limit=1").json()
+        return timeline["data"]["closed_us"]
+
+    txn = precommit("quiet", "a1")
+    load(c, "b1", table="other")
+    for _ in range(2):
+        tool(c, "txn", "commit", "--txn", txn, "--if-unchanged")
+
+    for table in "t", "u":
+        txn, before = precommit(f"changed-{table}", "a2"), now()
+        load(c, "b1", table=table)
+        assert f"table {table} has changed since the precommit" in refusal(txn, "--if-unchanged")
+        assert f"current version of table {table}" in refusal(txn, "--if-version", before)
+        tool(c, "txn", "commit", "--txn", txn, "--if-version", now())
+    assert rows(c) == "a1 a2 a2 b1"
+
+    # A check that names the table has then read another one.
+    txn = precommit("swapped", "a3")
+    c.sql("ALTER TABLE d.u REPLACE WITH TABLE other FORCE")
+    assert "table other got its name" in refusal(txn, "--if-unchanged")
+
+
 def test_if_unchanged_since(cluster):
     c = start(cluster)
     since = {"if_unchanged_since": "1"}

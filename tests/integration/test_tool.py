@@ -225,3 +225,42 @@ def test_redirect_retries_are_bounded(cluster):
 
 def test_help_for_a_command():
     assert tool("help", "load") == tool("load", "--help") != tool("help")
+
+
+def test_sql_prints_csv(cluster, tmp_path):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (k INT, v STRING, n DECIMAL(9,2), b BOOLEAN, a ARRAY<INT>)")
+    insert = r"""INSERT INTO t VALUES (1, 'a,b', 1.5, true, '[1,2]'), (2, 'say "hi"\n', 0, 0, '[]'),
+        (3, '', NULL, NULL, NULL), (4, '\\N', 2, 1, '[3]'), (5, NULL, 3, 0, '[4]')"""
+    flags = "-D", "d", "--url", c.address()
+    command = [os.path.join(tide.BIN, "tidegate"), "sql", "--csv", *flags]
+    result = subprocess.run(
+        [*command, insert, "SELECT * FROM t ORDER BY k"], capture_output=True, text=True, check=True
+    )
+    assert result.stderr == "ok, 5 rows\n"
+    assert result.stdout == tool("scan", "t", "-o", "-f", "csv_with_names", *flags)
+    assert tool("sql", "--csv", "SELECT k AS `a,b` FROM t WHERE k = 0", *flags) == '"a,b"\n'
+    tide.run("tidegate", "sql", "--csv", "--json", "SELECT 1", *flags, status=2)
+
+
+def test_txn_list(cluster):
+    c = cluster(1, 1)
+    for db in "d", "e":
+        c.sql(f"CREATE DATABASE {db}")
+    c.sql("CREATE TABLE d.t (k INT)")
+    flags = "--url", c.address()
+    tool("txn", "begin", "-D", "e", "-l", "open", *flags)
+    c.load_ok("t", b"1\n2\n", {"label": "waiting", "two_phase_commit": "true"})
+
+    def listed(*args):
+        """Without the id and the time."""
+        rows = [line.split() for line in tool("txn", "list", *args, *flags).splitlines()]
+        return [" ".join(row[1:-2] + row[-1:]) for row in rows]
+
+    head, waiting = "Label DbName Tables User State Rows", "waiting d t root PRECOMMITTED 2"
+    assert listed() == [head, "open e root PREPARE 0", waiting]
+    assert listed("-D", "d") == [head, waiting]
+    assert "typo" in tool("txn", "list", "-D", "typo", *flags, good=False)
+    c.sql("CREATE USER stranger IDENTIFIED BY 'pw'")
+    assert listed("-u", "stranger", "-p", "pw") == [head]
