@@ -52,8 +52,9 @@ class Clients:
         self.visible = {}  # table -> a recent load that reads must see
         self.local = threading.local()
 
-    def create_table(self, name, buckets=6):
-        self.cluster.create_table(name, "k BIGINT NOT NULL, v STRING", buckets=buckets)
+    def create_table(self, name, buckets=6, replicas=3):
+        columns = "k BIGINT NOT NULL, v STRING"
+        self.cluster.create_table(name, columns, buckets=buckets, replicas=replicas)
 
     # ---- one request ----
 

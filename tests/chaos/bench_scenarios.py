@@ -209,12 +209,12 @@ def overload_without_expect(run, role):
     overload(run, disk_mbs(10))
 
 
-def checkpoints(run, subtasks, tablets, interval_s, megabytes):
+def checkpoints(run, subtasks, tablets, interval_s, megabytes, replicas=3):
     """A Flink job on one participant. Each subtask sends its rows at the start of the interval, and
     all end together. Meanwhile that participant gets a load of 2 MB each second."""
     clients, rows = run.clients, int(megabytes * 10**4)
-    run.create_table("t", buckets=tablets)
-    run.create_table("other")
+    run.create_table("t", buckets=tablets, replicas=replicas)
+    run.create_table("other", replicas=replicas)
     clients.nodes = run.cluster.participants[:1]
     for count in (rows, 20000):
         rows_of(count, 92)  # generated now, so that no request waits for it
@@ -243,6 +243,8 @@ def checkpoint_scenarios():
         subtasks, tablets, interval_s, _ = shape
         name = f"overload-checkpoints-{subtasks}x{tablets}-{interval_s}s"
         yield name, lambda run, shape=shape: checkpoints(run, *shape)
+    # All nodes share this machine's CPUs. With one replica, they do the work of a single participant.
+    yield "overload-checkpoints-one-replica", lambda run: checkpoints(run, 200, 256, 30, 5, 1)
 
 
 def participant_away(run):
