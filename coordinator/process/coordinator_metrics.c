@@ -320,7 +320,7 @@ void coordinator_metrics_refresh(void *data)
                         "timeline pages moved to the archive", state->timeline.archived_pages);
     metrics_set_gauge("tidegate_replicas_behind",
                       "lagging replicas, under repair or waiting for it",
-                      state->catalog.lagging_count);
+                      catalog_repairs_left(&state->catalog));
     count_tablets(c, raft.is_leader);
     set_daemon_metrics(&c->core.context.counters, c->counted.disputed);
     metrics_set_gauge(

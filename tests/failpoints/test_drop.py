@@ -127,3 +127,17 @@ def test_source_of_a_clone(cluster):
         wait_until("the clone has ended", lambda: re.search("clone (done|failed)", target.log()))
     wait_dropped(source)
     assert_no_alarm(c)
+
+
+def test_lagging_replica_of_a_purged_table_awaits_no_repair(cluster):
+    """A precommit keeps the record of the table, and with it that of the lagging replica."""
+    c = cluster(1, 3)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    c.participants[2].stop()
+    c.load_ok("t", "1\n", node=c.participants[0].http)
+    c.load_ok("t", "2\n", {"two_phase_commit": "true"}, node=c.participants[0].http)
+    wait_until("a replica lags", lambda: c.leader().metric("tidegate_replicas_behind") == 1)
+    purge(c)
+    assert c.leader().metric("tidegate_replicas_behind") == 0
+    assert c.status("/api/nodes")["replicas_behind"] == 0

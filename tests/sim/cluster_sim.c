@@ -287,7 +287,8 @@ static const char *recovery_problem(struct cluster *cluster, uint64_t since_us)
         return "there is no leader, or a participant has not joined";
     if (sim_traffic_latency(cluster->net.traffic, SIM_LOAD, since_us, UINT64_MAX).succeeded == 0)
         return "no load has succeeded";
-    return sim_coordinator_state(leader)->catalog.lagging_count > 0 ? "replicas still lag" : NULL;
+    const struct catalog *catalog = &sim_coordinator_state(leader)->catalog;
+    return catalog_repairs_left(catalog) > 0 ? "replicas still lag" : NULL;
 }
 
 /* Writers do not stop for repair. */

@@ -190,9 +190,5 @@ const char *sim_check_precommit_waits(const struct sim_net *net)
         if (state->participants.list[i].decommissioning &&
             move_replica_count(state, state->participants.list[i].node) > 0)
             return "a participant is not drained";
-    for (const struct tablet *tablet = state->catalog.lagging; tablet != NULL;
-         tablet = tablet->lagging_next)
-        if (!tablet->table->purged) /* an open transaction keeps the record of a purged table */
-            return "replicas still lag";
-    return NULL;
+    return catalog_repairs_left(&state->catalog) > 0 ? "replicas still lag" : NULL;
 }

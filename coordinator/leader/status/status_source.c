@@ -293,7 +293,7 @@ static void collect_repairs(struct status_source *source, const struct state *st
     struct status_facts *facts = &source->facts;
 
     facts->verifying = facts->incomplete = (struct node_set){0};
-    facts->replicas_left = state->catalog.lagging_count;
+    facts->replicas_left = catalog_repairs_left(&state->catalog);
     facts->repair_s = *source->repairs != NULL ? repair_daemon_seconds_left(*source->repairs) : 0;
     for (const struct tablet *t = state->catalog.lagging; t != NULL && *source->repairs != NULL;
          t = t->lagging_next) {

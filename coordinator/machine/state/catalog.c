@@ -417,6 +417,17 @@ bool catalog_has_lagging(const struct catalog *catalog, node_id node)
     return false;
 }
 
+uint32_t catalog_repairs_left(const struct catalog *catalog)
+{
+    uint32_t count = 0;
+
+    for (const struct tablet *tablet = catalog->lagging; tablet != NULL;
+         tablet = tablet->lagging_next)
+        if (!tablet->table->purged)
+            count += (uint32_t)__builtin_popcount(tablet_lagging(tablet));
+    return count;
+}
+
 uint64_t partitions_bytes(const struct partition_map *map)
 {
     uint64_t bytes = 0;

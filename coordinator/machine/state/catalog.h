@@ -299,6 +299,9 @@ uint64_t partitions_bytes(const struct partition_map *map);
 
 /* True if the node has any lagging replica. */
 bool catalog_has_lagging(const struct catalog *catalog, node_id node);
+/* Counts the lagging replicas that will be repaired. Unlike lagging_count, it leaves out those of purged
+ * tables, whose records a precommit can keep. Takes time linear in the number of lagging tablets. */
+uint32_t catalog_repairs_left(const struct catalog *catalog);
 
 /* Bit masks of the slots whose replicas are lagging, or catching up. */
 uint8_t tablet_lagging(const struct tablet *tablet);

@@ -126,7 +126,7 @@ int op_print_cluster(const struct op_call *call, struct json_writer *out, struct
     for (uint32_t i = 0; i < state->participants.count; i++)
         print_participant(call, &state->participants.list[i], out);
     json_writer_array_end(out);
-    json_member_uint(out, "replicas_behind", state->catalog.lagging_count);
+    json_member_uint(out, "replicas_behind", catalog_repairs_left(&state->catalog));
     json_member_object(out, "transactions");
     json_member_uint(out, "open", state->txns.open.count);
     json_member_uint(out, "publishing", state->txns.publishing.count);

@@ -141,7 +141,7 @@ int op_nodes(const struct op_call *call, struct json_writer *out, struct tg_errm
     else
         json_writer_null(out);
     json_member_uint(out, "tablets_low", counts.under_replicated);
-    json_member_uint(out, "replicas_behind", state->catalog.lagging_count);
+    json_member_uint(out, "replicas_behind", catalog_repairs_left(&state->catalog));
     if (counts.blocker != 0) {
         struct tg_errmsg reason;
 
