@@ -31,7 +31,7 @@ include(Modules)      # tidegate_module(), tidegate_program()
 # ---- common: shared code; depends on no other folder --------------------------------------------
 tidegate_module(common/base      FOREIGN dep_yyjson dep_xxhash dep_lz4 dep_inih)
 tidegate_module(common/codec     USES common/base FOREIGN dep_msgpack)
-tidegate_module(common/types     USES common/codec)
+tidegate_module(common/types     USES common/codec FOREIGN dep_yyjson)
 tidegate_module(common/catalog   USES common/types FOREIGN dep_xxhash)
 tidegate_module(common/proto     USES common/catalog)
 tidegate_module(common/access    USES common/proto FOREIGN dep_crypto)

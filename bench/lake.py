@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures Parquet loads against CSV loads, and the lag and the cost of an export to a folder.
 
-Usage: lake.py CLUSTER_DIRECTORY ROWS [loads] [lag] [rewrites] [beside]
+Usage: lake.py CLUSTER_DIRECTORY ROWS [loads] [lists] [lag] [rewrites] [beside]
 
 ROWS is the size of the table that is updated. The other sizes and the durations are in proportion.
 Ratios are medians of adjacent pairs, which cancels drift in the speed of the machine."""
@@ -19,12 +19,14 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import duckdb
+import pyarrow as pa
 from analytics import COLUMNS, Cluster, report, request
 
 FULL_ROWS = 10_000_000
 LAG_SECONDS = 70  # over 32 rounds, so one of them merges small files
 LAG_LOADS_PER_S, LAG_LOAD_ROWS = 10, 1000
 CYCLE_ROUNDS = 5  # a round and its rest; see EXPORT_REST_FACTOR
+LIST_ELEMENTS, LIST_ROUNDS = 384, 7
 LOAD_PAIRS, BESIDE_PAIRS, CLIENTS = 21, 3, 2
 
 
@@ -131,6 +133,39 @@ def loads(lake):
         speed_ratio=median_ratio(csv_s, parquet_s),
         cpu_ratio=median_ratio(csv_cpu, parquet_cpu),
         converter_speed_ratio=median_ratio(csv_s, floor_s),
+    )
+
+
+def lists(lake):
+    """Loads embeddings from Arrow: lists of random floats, against lists of integers of their size."""
+    rows = max(lake.rows // 1000, 1)
+    elements = {
+        "INT": "(hash(n) % 2000000000)::BIGINT - 1000000000",
+        "BIGINT": "(hash(n) >> 1)::BIGINT - 4611686018427387904",
+        "FLOAT": "hash(n) / 2 ** 63 - 1",
+        "DOUBLE": "hash(n) / 2 ** 63 - 1",
+    }
+    bodies, cpu = {}, {kind: [] for kind in elements}
+    for kind, element in elements.items():
+        table = lake.duck.sql(
+            f"SELECT n // {LIST_ELEMENTS} AS k, list(({element})::{kind}) AS v "
+            f"FROM range({rows * LIST_ELEMENTS}) t(n) GROUP BY k"
+        ).to_arrow_table()
+        sink = pa.BufferOutputStream()
+        with pa.ipc.new_stream(sink, table.schema) as writer:
+            writer.write_table(table, max_chunksize=1000)
+        bodies[kind] = sink.getvalue().to_pybytes()
+    for _ in range(LIST_ROUNDS):
+        for kind, body in bodies.items():
+            lake.sql(f"CREATE TABLE lists (k BIGINT, v ARRAY<{kind}>) DUPLICATE KEY(k)")
+            cpu[kind].append(lake.timed(lake.load, "lists", body, "arrow")[1])
+            lake.drop("lists")
+    for kind, seconds in cpu.items():
+        report("list_load", what=kind, rows=rows, cpu_ms=round(1000 * statistics.median(seconds)))
+    report(
+        "float_over_integer_lists",
+        float_cpu_ratio=median_ratio(cpu["FLOAT"], cpu["INT"]),
+        double_cpu_ratio=median_ratio(cpu["DOUBLE"], cpu["BIGINT"]),
     )
 
 
@@ -278,7 +313,7 @@ def beside(lake):
 
 def main(directory, rows, *names):
     lake = Lake(directory, int(rows))
-    parts = {part.__name__: part for part in (loads, lag, rewrites, beside)}
+    parts = {part.__name__: part for part in (loads, lists, lag, rewrites, beside)}
     for name in names or parts:
         parts[name](lake)
 

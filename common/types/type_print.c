@@ -4,13 +4,16 @@
 #include "common/types/type_print.h"
 
 #include <arpa/inet.h>
+#include <float.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/types/real_digits.h"
 #include "common/types/type_fast.h"
 
 /* ---- digits ---- */
@@ -231,33 +234,71 @@ static char *put_special(char *to, double v)
     return to + len;
 }
 
+/* Writes a number as printf's %.*g does. `precision` is at least the number of its digits. */
+static char *put_general(char *to, bool is_negative, const struct real_digits *real, int precision)
+{
+    const int count = real->count, exponent = real->exponent;
+    const bool has_exponent = exponent < -4 || exponent >= precision;
+    const int whole = has_exponent ? 1 : exponent + 1; /* digits before the point */
+
+    *to = '-';
+    to += is_negative;
+    if (whole <= 0) {
+        memcpy(to, "0.000", 5);
+        return mempcpy(to + 2 - whole, real->digits, (size_t)count);
+    }
+    if (count <= whole) {
+        memset(mempcpy(to, real->digits, (size_t)count), '0', (size_t)(whole - count));
+        to += whole;
+    } else {
+        to = mempcpy(to, real->digits, (size_t)whole);
+        *to++ = '.';
+        to = mempcpy(to, real->digits + whole, (size_t)(count - whole));
+    }
+    if (!has_exponent)
+        return to;
+    const unsigned magnitude = (unsigned)abs(exponent), width = magnitude < 100 ? 2 : 3;
+
+    to[0] = 'e';
+    to[1] = exponent < 0 ? '-' : '+';
+    put_digits(to + 2, magnitude, width);
+    return to + 2 + width;
+}
+
 /* Uses the lowest precision from 15 to 17 digits that round-trips. */
 static char *print_double(const void *value, unsigned scale, char *to)
 {
+    struct real_digits real;
     double v;
     (void)scale;
     memcpy(&v, value, sizeof v);
     if (!isfinite(v))
         return put_special(to, v);
     char *end = put_short_real(to, v);
-    for (int digits = 15; end == NULL; digits++) {
+    if (end == NULL && real_digits_of_double(fabs(v), &real))
+        return put_general(to, v < 0, &real, MAX(real.count, DBL_DIG));
+    for (int digits = DBL_DIG; end == NULL; digits++) {
         int n = snprintf(to, TYPE_TEXT_MAX, "%.*g", digits, v);
-        if (digits >= 17 || strtod(to, NULL) == v)
+        if (digits >= DBL_DECIMAL_DIG || strtod(to, NULL) == v)
             end = to + n;
     }
     return end;
 }
 
+/* The same from 6 to 9 digits. */
 static char *print_float(const void *value, unsigned scale, char *to)
 {
+    struct real_digits real;
     float v;
     (void)scale;
     memcpy(&v, value, sizeof v);
     if (!isfinite(v))
         return put_special(to, (double)v);
-    for (int digits = 6;; digits++) {
+    if (real_digits_of_float(fabsf(v), &real))
+        return put_general(to, signbit(v) != 0, &real, MAX(real.count, FLT_DIG));
+    for (int digits = FLT_DIG;; digits++) {
         int n = snprintf(to, TYPE_TEXT_MAX, "%.*g", digits, (double)v);
-        if (digits >= 9 || strtof(to, NULL) == v)
+        if (digits >= FLT_DECIMAL_DIG || strtof(to, NULL) == v)
             return to + n;
     }
 }

@@ -2,6 +2,7 @@
 /* Names, widths, bounds and order of the types, and how single values print. */
 #include "common/types/types.h"
 
+#include <float.h>
 #include <inttypes.h>
 #include <math.h>
 #include <setjmp.h>
@@ -9,9 +10,12 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
+
+#include "common/base/random.h"
 
 #define T(k)       ((struct column_type){.kind = TYPE_##k})
 #define DEC(p, s)  ((struct column_type){.kind = TYPE_DECIMAL, .precision = (p), .scale = (s)})
@@ -134,6 +138,66 @@ static void test_print_doubles(void **state)
     assert_double_prints(-INFINITY, "-inf");
 }
 
+/* Nested values store this text, so it must stay that of printf at the lowest precision that reads back. */
+static void assert_prints_as_libc(double value, bool is_float)
+{
+    const float narrow = is_float ? (float)value : 0;
+    char text[TYPE_TEXT_MAX], expected[TYPE_TEXT_MAX];
+
+    if (is_float)
+        value = (double)narrow;
+    if (!isfinite(value))
+        return;
+    for (int digits = is_float ? FLT_DIG : DBL_DIG;; digits++) {
+        snprintf(expected, sizeof expected, "%.*g", digits, value);
+        if (is_float ? strtof(expected, NULL) == narrow : strtod(expected, NULL) == value)
+            break;
+    }
+    if (is_float)
+        type_print(T(FLOAT), &narrow, text);
+    else
+        type_print(T(DOUBLE), &value, text);
+    assert_string_equal(text, expected);
+}
+
+static void assert_neighbors_print_as_libc(double value)
+{
+    assert_prints_as_libc(value, false);
+    assert_prints_as_libc(nextafter(value, 0), false);
+    assert_prints_as_libc(nextafter(value, INFINITY), false);
+    if (fabs(value) > (double)FLT_MAX)
+        return;
+    assert_prints_as_libc(value, true);
+    assert_prints_as_libc((double)nextafterf((float)value, 0), true);
+    assert_prints_as_libc((double)nextafterf((float)value, INFINITY), true);
+}
+
+static void test_reals_print_as_libc_does(void **state)
+{
+    struct random_seeded seeded;
+
+    (void)state;
+    random_seeded_init(&seeded, 1);
+    assert_neighbors_print_as_libc(-0.0);
+    assert_neighbors_print_as_libc((double)FLT_MAX);
+    for (int exponent = DBL_MIN_EXP - DBL_MANT_DIG; exponent < DBL_MAX_EXP; exponent++)
+        assert_neighbors_print_as_libc(ldexp(1, exponent));
+    for (int exponent = DBL_MIN_10_EXP; exponent <= DBL_MAX_10_EXP; exponent++)
+        assert_neighbors_print_as_libc(pow(10, exponent));
+    for (int i = 0; i < 10000; i++) {
+        const uint64_t bits = random_u64(&seeded.source);
+        double wide;
+        float narrow;
+
+        memcpy(&wide, &bits, sizeof wide);
+        memcpy(&narrow, &bits, sizeof narrow);
+        assert_neighbors_print_as_libc(wide);
+        assert_neighbors_print_as_libc((double)narrow);
+        /* Numbers with few bits often lie half-way between two decimals. */
+        assert_neighbors_print_as_libc(ldexp((double)(bits >> (11 + i % 50)), i % 61 - 40));
+    }
+}
+
 static void assert_int_prints(int64_t value)
 {
     char text[TYPE_TEXT_MAX];
@@ -188,7 +252,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_names_and_widths), cmocka_unit_test(test_invalid_parameters),
         cmocka_unit_test(test_ordering),         cmocka_unit_test(test_print_integers_and_decimals),
-        cmocka_unit_test(test_print_doubles),
+        cmocka_unit_test(test_print_doubles),    cmocka_unit_test(test_reals_print_as_libc_does),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
