@@ -203,6 +203,30 @@ static void keep_grouped_numbers(struct column_list *columns)
                     columns->names[i]);
 }
 
+static void warn_of_nested_instants(const struct file_load *job)
+{
+    for (uint32_t i = 0; i < job->columns.count; i++)
+        if (job->columns.types[i].has_nested_instants)
+            fprintf(
+                stderr,
+                "warning: the timestamps within column %s lose their zone, because nested types "
+                "have no TIMESTAMP; they are stored, read and exported as local times of %s\n",
+                job->columns.names[i], job->options->zone != NULL ? job->options->zone : "UTC");
+}
+
+static void print_properties(struct file_load *job, struct buf *statement)
+{
+    const bool is_partial = job->options->is_partial;
+    const bool is_in_utc = column_list_has_instants(&job->columns);
+
+    if (is_partial || is_in_utc)
+        buf_printf(statement, "\nPROPERTIES (%s%s%s)",
+                   is_partial ? "'enable_unique_key_merge_on_write' = 'true'" : "",
+                   is_partial && is_in_utc ? ", " : "", is_in_utc ? CLIENT_TABLE_IN_UTC : "");
+    if (is_in_utc && job->options->zone == NULL)
+        strcpy(job->table_zone, "UTC");
+}
+
 static int create_table(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
@@ -215,14 +239,14 @@ static int create_table(struct file_load *job)
                        "with --key",
                        options->db, options->table);
     keep_grouped_numbers(&job->columns);
+    warn_of_nested_instants(job);
     buf_append_str(&statement, "CREATE TABLE ");
     ascii_backquote(options->db, &statement);
     buf_append_u8(&statement, '.');
     ascii_backquote(options->table, &statement);
     int err =
         column_list_print_definition(&job->columns, options->key, options->strict, &statement, msg);
-    if (options->is_partial)
-        buf_append_str(&statement, "\nPROPERTIES ('enable_unique_key_merge_on_write' = 'true')");
+    print_properties(job, &statement);
     const char *text = buf_cstr(&statement);
     TG_CHECK_MEMORY(text != NULL);
     if (err == 0 && !options->dry_run)

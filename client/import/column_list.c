@@ -199,6 +199,21 @@ static void print_comment(const char *text, struct buf *out)
     buf_append_u8(out, '\'');
 }
 
+void column_print_timestamp(unsigned scale, struct buf *out)
+{
+    buf_append_str(out, "TIMESTAMP");
+    if (scale > 0)
+        buf_printf(out, "(%u)", scale);
+}
+
+bool column_list_has_instants(const struct column_list *list)
+{
+    for (uint32_t i = 0; i < list->count; i++)
+        if (type_guess_is_instant(&list->types[i]) || list->types[i].has_nested_instants)
+            return true;
+    return false;
+}
+
 int column_list_print_definition(const struct column_list *list, const char *key, bool keep_markers,
                                  struct buf *out, struct tg_errmsg *msg)
 {
@@ -232,6 +247,8 @@ int column_list_print_definition(const struct column_list *list, const char *key
         buf_append_u8(out, ' ');
         if (type_is_nested(type))
             buf_append_str(out, list->declared[column]);
+        else if (type.kind == TYPE_DATETIME && type_guess_is_instant(&list->types[column]))
+            column_print_timestamp(type.scale, out);
         else
             type_print_name(type, out);
         if (list->comments[column] != NULL)

@@ -39,6 +39,10 @@ int column_list_match(const struct column_list *list, struct slice field, const 
 /* Returns the index of the new column. Errors: TG_INVALID (the name), TG_LIMIT. */
 int column_list_add(struct column_list *list, struct slice name, struct slice comment,
                     struct tg_errmsg *msg);
+void column_print_timestamp(unsigned scale, struct buf *out);
+/* Whether an inferred table gets instants, in a TIMESTAMP or within a nested type. It must then be
+ * created in UTC, because a zone with daylight saving time cannot store every instant. */
+bool column_list_has_instants(const struct column_list *list);
 /* Appends the part of CREATE TABLE that follows the table's name. `key` is a comma-separated UNIQUE
  * key, or NULL for a DUPLICATE table. `keep_markers` is as for type_guess_choose. Errors: TG_INVALID. */
 int column_list_print_definition(const struct column_list *list, const char *key, bool keep_markers,

@@ -54,6 +54,11 @@ static struct column_type column_type_of(const struct arrow_type *from)
     }
 }
 
+static bool is_instant(const struct arrow_field *field)
+{
+    return field->value_type.kind == ARROW_TIMESTAMP && field->value_type.is_utc;
+}
+
 static void print_type(const struct arrow_field *field, bool is_element, struct buf *out)
 {
     struct column_type type = column_type_of(&field->value_type);
@@ -61,6 +66,10 @@ static void print_type(const struct arrow_field *field, bool is_element, struct 
 
     if (is_element && type.kind == TYPE_VARBINARY) /* a nested value is JSON */
         type = (struct column_type){.kind = TYPE_STRING};
+    if (!is_element && is_instant(field)) { /* nested types have no TIMESTAMP */
+        column_print_timestamp(type.scale, out);
+        return;
+    }
     if (!type_is_nested(type)) {
         type_print_name(type, out);
         return;
@@ -102,6 +111,9 @@ static int declare_type(struct survey *s, int column, const struct arrow_field *
             "column \"%s\" is %.100s, but %.100s in an earlier file; create the table first",
             s->table->names[column], buf_cstr(&text), *declared);
     s->table->types[column].declared = column_type_of(&field->value_type);
+    s->table->types[column].is_declared_instant = is_instant(field);
+    for (uint32_t i = 1; i < field->size; i++)
+        s->table->types[column].has_nested_instants |= is_instant(&field[i]);
     buf_close(&text);
     return err;
 }

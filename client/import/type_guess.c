@@ -10,6 +10,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/checksum.h"
+#include "common/catalog/column_time.h"
 
 enum candidate {
     AS_BOOLEAN = 1,
@@ -18,8 +19,9 @@ enum candidate {
     AS_DOUBLE = 8,
     AS_DATE = 16,
     AS_DATETIME = 32,
-    AS_JSON = 64,
-    AS_TEXT = 128,
+    AS_TIMESTAMP = 64,
+    AS_JSON = 128,
+    AS_TEXT = 256,
     AS_TYPED = AS_JSON - 1
 };
 
@@ -168,8 +170,15 @@ static unsigned add_time(struct type_guess *guess, struct slice text, const stru
     uint8_t masked[TIME_BYTES_MAX];
     union type_value value;
     size_t colons = 0, at = 0;
+    unsigned holders = 0;
 
-    if (text.len > sizeof masked || !parses_as(datetime, text, zone, &value))
+    /* A table with a TIMESTAMP is created in UTC, where no hour repeats. */
+    if (!(guess->excluded & AS_TIMESTAMP) && parses_as(datetime, text, NULL, &value) &&
+        column_time_parse_instant(text, datetime.scale, &value.i64))
+        holders |= AS_TIMESTAMP;
+    if (parses_as(datetime, text, zone, &value))
+        holders |= AS_DATETIME;
+    if (text.len > sizeof masked || holders == 0)
         return 0;
     if (text.len == DATE_BYTES)
         return AS_DATE | AS_DATETIME;
@@ -184,7 +193,7 @@ static unsigned add_time(struct type_guess *guess, struct slice text, const stru
     *spelling += checksum64(masked, text.len);
     /* The server would also read a time in "2024-01-31 123456", and an offset in "2024-01-31 10:00-11:00". */
     bool may_be_range = colons == 1 && at < text.len && masked[at] == '-';
-    return masked[DATE_BYTES] == 'T' || (colons > 0 && !may_be_range) ? AS_DATETIME : 0;
+    return masked[DATE_BYTES] == 'T' || (colons > 0 && !may_be_range) ? holders : 0;
 }
 
 static unsigned add_typed(struct type_guess *guess, enum value_kind kind, struct slice text,
@@ -263,6 +272,12 @@ bool type_guess_is_typed(const struct type_guess *guess)
     return guess->has_value && (~guess->excluded & AS_TYPED);
 }
 
+bool type_guess_is_instant(const struct type_guess *guess)
+{
+    return guess->declared.kind != 0 ? guess->is_declared_instant
+                                     : guess->has_value && !(guess->excluded & AS_TIMESTAMP);
+}
+
 bool type_guess_keep_grouped(struct type_guess *guess)
 {
     if (!type_guess_is_typed(guess) || !guess->has_grouping_dot || guess->has_decimal_dot)
@@ -339,7 +354,7 @@ int type_guess_choose(const struct type_guess *guess, enum column_role role, boo
                                      .scale = scale};
     else if (left & AS_DATE)
         *type = (struct column_type){.kind = TYPE_DATE};
-    else if (left & AS_DATETIME)
+    else if (left & (AS_DATETIME | AS_TIMESTAMP))
         *type = (struct column_type){.kind = TYPE_DATETIME, .scale = scale};
     else if ((left & AS_JSON) && (guess->kinds & (1u << VALUE_DOCUMENT | 1u << VALUE_BOOLEAN)))
         *type = (struct column_type){.kind = TYPE_JSON};

@@ -24,6 +24,8 @@ enum column_role { ROLE_VALUE, ROLE_SORT_KEY, ROLE_UNIQUE_KEY };
 /* Starts zeroed. */
 struct type_guess {
     struct column_type declared; /* by the schema of a file; its kind is 0 if there is none */
+    bool is_declared_instant;    /* `declared` is a timestamp with a zone */
+    bool has_nested_instants;    /* `declared` is nested, and contains such a timestamp */
     unsigned excluded;           /* candidate types that do not hold some value */
     unsigned kinds;              /* a bit for each enum value_kind seen */
     size_t longest;              /* in bytes */
@@ -45,6 +47,9 @@ void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice
                     const struct time_zone *zone);
 /* Whether all values are numbers, times or booleans, and there is one. */
 bool type_guess_is_typed(const struct type_guess *guess);
+/* Whether a DATETIME that type_guess_choose returns is to be declared as a TIMESTAMP: every value has
+ * an offset, or the schema has a zone. */
+bool type_guess_is_instant(const struct type_guess *guess);
 /* For input with decimal commas: if the values are numbers whose dots may all separate thousands,
  * leaves only text types and returns true. */
 bool type_guess_keep_grouped(struct type_guess *guess);

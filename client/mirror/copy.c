@@ -134,7 +134,7 @@ static int load_new_table(struct copy *copy, struct mirror_table *table)
     int err = 0;
 
     reconcile_staging_name(table, staging);
-    definition_print(copy->definition, table->bytes, &text);
+    definition_print(copy->definition, table->bytes, m->keeps_instants, &text);
     TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
     if (target_find(&m->target, name).id != 0)
         err = target_sql(&m->target, "DROP TABLE", name, "", NULL);

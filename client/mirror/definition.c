@@ -98,6 +98,7 @@ struct definition *definition_parse(const char *text)
         column->initial = column->is_nulled ? NULL : client_json_str(entry, "initial", NULL);
         column->type = choose_type(client_json_uint(entry, "base"),
                                    client_json_uint(entry, "modifier"), column->key != 0);
+        column->is_instant = client_json_uint(entry, "base") == OID_TIMESTAMPTZ;
         column->labels = json_value_get(entry, "labels");
         column->labeled_by = client_json_str(entry, "labeled_by", "");
         d->label_count += count_labels(column);
@@ -346,16 +347,20 @@ static void print_name(const char *before, const char *name, struct buf *out)
     ascii_backquote(name, out);
 }
 
-static void print_column(const char *before, const struct source_column *column, struct buf *out)
+static void print_column(const char *before, const struct source_column *column,
+                         bool keeps_instants, struct buf *out)
 {
     print_name(before, column->name, out);
     buf_append_u8(out, ' ');
-    type_print_name(column->type, out);
+    if (keeps_instants && column->is_instant)
+        buf_printf(out, "TIMESTAMP(%u)", column->type.scale);
+    else
+        type_print_name(column->type, out);
     buf_append_str(out, column->key != 0 ? " NOT NULL" : " NULL");
 }
 
 bool definition_print_changes(const struct definition *from, const struct definition *to,
-                              struct buf *out)
+                              bool keeps_instants, struct buf *out)
 {
     for (uint32_t i = 0; i < from->count; i++) {
         if (find(to, from->columns[i].number) == NULL) {
@@ -369,7 +374,7 @@ bool definition_print_changes(const struct definition *from, const struct defini
         if (old != NULL ? old->key != c->key : c->key != 0 || c->number <= from->last_number)
             return false;
         if (old == NULL) {
-            print_column("ADD COLUMN ", c, out);
+            print_column("ADD COLUMN ", c, keeps_instants, out);
             if (has_plain_initial(c))
                 buf_printf(out, " DEFAULT '%s'", c->initial);
             buf_append_u8(out, 0);
@@ -381,8 +386,9 @@ bool definition_print_changes(const struct definition *from, const struct defini
             buf_append_u8(out, 0);
         }
         if (old->type.kind != c->type.kind || old->type.precision != c->type.precision ||
-            old->type.scale != c->type.scale) {
-            print_column("MODIFY COLUMN ", c, out);
+            old->type.scale != c->type.scale ||
+            (keeps_instants && old->is_instant != c->is_instant)) {
+            print_column("MODIFY COLUMN ", c, keeps_instants, out);
             buf_append_u8(out, 0);
         }
     }
@@ -397,20 +403,22 @@ static void print_key(const struct definition *d, struct buf *out)
                 print_name(place > 1 ? ", " : "", d->columns[i].name, out);
 }
 
-void definition_print(const struct definition *d, uint64_t bytes, struct buf *out)
+void definition_print(const struct definition *d, uint64_t bytes, bool keeps_instants,
+                      struct buf *out)
 {
     const unsigned buckets = (unsigned)MIN(1 + bytes / BUCKET_BYTES, FIRST_BUCKETS_MAX);
 
     for (uint32_t i = 0; i < d->count; i++)
-        print_column(i > 0 ? ", " : "(", &d->columns[i], out);
+        print_column(i > 0 ? ", " : "(", &d->columns[i], keeps_instants, out);
     if (d->key_count == 0) {
         buf_printf(out, ") DUPLICATE KEY() DISTRIBUTED BY RANDOM BUCKETS %u", buckets);
+        buf_append_str(out, keeps_instants ? " PROPERTIES (" CLIENT_TABLE_IN_UTC ")" : "");
         return;
     }
     buf_append_str(out, ") UNIQUE KEY(");
     print_key(d, out);
     buf_append_str(out, ") DISTRIBUTED BY HASH(");
     print_key(d, out);
-    buf_printf(out, ") BUCKETS %u PROPERTIES ('enable_unique_key_merge_on_write' = 'true')",
-               buckets);
+    buf_printf(out, ") BUCKETS %u PROPERTIES ('enable_unique_key_merge_on_write' = 'true'%s)",
+               buckets, keeps_instants ? ", " CLIENT_TABLE_IN_UTC : "");
 }

@@ -16,6 +16,7 @@ struct source_column {
     uint32_t key;   /* its place in the key, from 1, or 0 */
     bool is_nulled; /* by --as-null */
     struct column_type type;
+    bool is_instant;                 /* `type` is the DATETIME of a timestamptz */
     const struct json_value *labels; /* of a small enum, oldest first; otherwise NULL */
     const char *labeled_by;          /* the transaction that last wrote each of them */
 };
@@ -44,11 +45,13 @@ void definition_free(struct definition *definition); /* accepts NULL */
  * that the partitions which only `to` has were empty when they were added, and that the changes
  * pass source_column_has_label(). */
 const char *definition_needs_copy(const struct definition *from, const struct definition *to);
-/* Appends the clauses of ALTER TABLE, each with a NUL. Returns false if the keys differ. */
+/* Appends the clauses of ALTER TABLE, each with a NUL. Returns false if the keys differ. Here and below,
+ * `keeps_instants` is as in struct mirror. */
 bool definition_print_changes(const struct definition *from, const struct definition *to,
-                              struct buf *out);
+                              bool keeps_instants, struct buf *out);
 /* Appends what follows the name in CREATE TABLE. `bytes` is the size of the table. */
-void definition_print(const struct definition *definition, uint64_t bytes, struct buf *out);
+void definition_print(const struct definition *definition, uint64_t bytes, bool keeps_instants,
+                      struct buf *out);
 
 /* Sets places[i] to the place of column i in the tuples that follow a RELATION message, or to -1 if
  * they are older than the column. The message may be as old as `earlier`, if that is not NULL.

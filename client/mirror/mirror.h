@@ -80,6 +80,9 @@ struct mirror {
     struct source_commit last; /* the stream has no other between it and `lsn` */
     char source_id[64];        /* of the cluster and the database */
     uint64_t timeline;
+    /* A timestamptz becomes a TIMESTAMP, and the tables are in UTC. False for good in a mirror that
+     * release 0.3 began, where it becomes a DATETIME. */
+    bool keeps_instants;
     uint64_t stamp;      /* see position_stamp() */
     uint64_t source_lsn; /* the end of its WAL */
     uint64_t lag_ms, retained_bytes;

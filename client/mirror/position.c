@@ -102,6 +102,7 @@ static void read_settings(struct mirror *m, const char *text)
     snprintf(m->source_id, sizeof m->source_id, "%s", client_json_str(root, "source", ""));
     m->timeline = client_json_uint(root, "timeline");
     m->stamp = client_json_uint(root, "stamp");
+    m->keeps_instants = client_json_uint(root, "keeps_instants") != 0;
     m->last.lsn = client_json_uint(root, "commit_lsn");
     m->last.us = client_json_uint(root, "commit_us");
     for (int i = 0; i < SETTING_COUNT; i++) {
@@ -158,6 +159,7 @@ int position_read(struct mirror *m)
     const int err = target_list(&m->target);
 
     position_clear(m);
+    m->keeps_instants = true; /* unless the position table says otherwise */
     if (err != 0)
         return m->msg.cause == CAUSE_UNKNOWN_DATABASE ? 0 : err;
     m->position = target_find(&m->target, POSITION_TABLE);
@@ -247,6 +249,7 @@ static void print_database(const struct mirror *m, struct buf *out)
     json_member_str(&writer, "source", m->source_id);
     json_member_uint(&writer, "timeline", m->timeline);
     json_member_uint(&writer, "stamp", m->stamp);
+    json_member_uint(&writer, "keeps_instants", m->keeps_instants);
     json_member_uint(&writer, "commit_lsn", m->last.lsn);
     json_member_uint(&writer, "commit_us", m->last.us);
     for (int i = 0; i < SETTING_COUNT; i++)

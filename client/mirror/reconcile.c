@@ -179,7 +179,7 @@ static int follow_name(struct mirror *m, struct mirror_table *table, const char 
 int reconcile_columns(struct mirror *m, struct mirror_table *table, const struct definition *to)
 {
     struct buf clauses = BUF_INIT;
-    int err = definition_print_changes(table->definition, to, &clauses)
+    int err = definition_print_changes(table->definition, to, m->keeps_instants, &clauses)
                   ? 0
                   : tg_fail(&m->msg, TG_REFUSED, "its key has changed");
 
@@ -226,7 +226,7 @@ static int follow_definition(struct mirror *m, struct mirror_table *table,
     if (reason == NULL && table->earlier != NULL)
         reason = definition_needs_copy(table->earlier, to);
     int err = check_new_partitions(m, table->definition, to, &reason);
-    definition_print_changes(table->definition, to, &clauses);
+    definition_print_changes(table->definition, to, m->keeps_instants, &clauses);
     TG_CHECK_MEMORY(clauses.err == 0);
     if (err == 0 && reason == NULL &&
         (clauses.len > 0 || table->definition->label_count != to->label_count ||

@@ -54,12 +54,13 @@ bool column_time_parse_instant(struct slice text, uint8_t scale, int64_t *utc)
     const char *bytes = (const char *)text.data;
     union type_value value, east;
 
-    if (type_parse(type, bytes, text.len, NULL, &value) != TYPE_PARSED ||
-        type_parse(type, bytes, text.len, &(struct type_rules){.zone = &EAST}, &east) !=
-            TYPE_PARSED)
+    if (type_parse(type, bytes, text.len, NULL, &value) != TYPE_PARSED)
         return false;
     *utc = value.i64;
-    return value.i64 != east.i64;
+    /* The last second of the year 9999 does not exist in that zone. */
+    return type_parse(type, bytes, text.len, &(struct type_rules){.zone = &EAST}, &east) !=
+               TYPE_PARSED ||
+           value.i64 != east.i64;
 }
 
 bool column_time_lacks(const struct schema_column *column, const struct time_zone *table,

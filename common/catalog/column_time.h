@@ -21,8 +21,7 @@ enum time_shift {
 /* For a value that cannot be stored. Takes the names of the column and of the two zones. */
 #define SHIFT_FAILED_FORMAT                                                                     \
     "TIMESTAMP column '%s' cannot hold a time that zone %.48s skips, or that the table's zone " \
-    "%.48s "                                                                                    \
-    "repeats or lacks"
+    "%.48s repeats or lacks; only a table in UTC can hold every instant"
 /* Converts a packed DATETIME in place; `time` need not be aligned. A NULL zone is UTC. */
 enum time_shift column_time_shift(void *time, const struct time_zone *from,
                                   const struct time_zone *to);

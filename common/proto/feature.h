@@ -34,6 +34,8 @@ enum feature {
     FEATURE_REWORDED_ERRORS = 4,
     /* The condition of a commit may name the precommit, and a time applies to several tables. */
     FEATURE_TXN_CONDITIONS = 4,
+    /* A new Iceberg table has its TIMESTAMP columns as timestamptz. */
+    FEATURE_EXPORTED_INSTANTS = 4,
     /* The state lists the precommitted loads that a timeout has discarded. */
     FEATURE_EXPIRED_PRECOMMITS = 4,
     /* A rebucketing waits for a checkpoint before it holds loads back. */

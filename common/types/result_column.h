@@ -10,6 +10,9 @@ struct result_column {
     const char *name;
     struct column_type type;
     const struct type_node *tree; /* of a nested type, otherwise NULL */
+    /* Of a TIMESTAMP that Arrow is to show as an instant: the zone of its stored values. Otherwise
+     * NULL. */
+    const struct time_zone *zone;
 };
 
 #endif

@@ -348,6 +348,45 @@ int32_t time_zone_local_offset(const struct time_zone *zone, int64_t local)
     return time_zone_offset(zone, local - after) == after ? after : before;
 }
 
+void time_zone_to_instants(const struct time_zone *zone, int64_t *us, size_t count)
+{
+    const int64_t second_us = 1000000;
+
+    if (time_zone_is_fixed(zone)) {
+        const int64_t offset_us = time_zone_offset(zone, 0) * second_us;
+
+        for (size_t i = 0; i < count; i++)
+            us[i] -= offset_us;
+        return;
+    }
+    for (size_t i = 0; i < count; i++)
+        us[i] -= time_zone_local_offset(zone, calendar_floor_div(us[i], second_us)) * second_us;
+}
+
+/* Whether `b` has the offsets of `a` on both sides of each past transition of `a`. */
+static bool agrees_at_transitions(const struct time_zone *a, const struct time_zone *b)
+{
+    for (uint32_t i = 0; i < a->period_count; i++) {
+        const int64_t end = a->periods[i].end;
+
+        if (time_zone_offset(b, end - 1) != a->periods[i].offset ||
+            time_zone_offset(b, end) != time_zone_offset(a, end))
+            return false;
+    }
+    return true;
+}
+
+bool time_zone_same_offsets(const struct time_zone *a, const struct time_zone *b)
+{
+    const bool have_same_rules =
+        a->offset == b->offset && a->has_dst == b->has_dst &&
+        (!a->has_dst || (a->dst_offset == b->dst_offset &&
+                         memcmp(&a->dst_start, &b->dst_start, sizeof a->dst_start) == 0 &&
+                         memcmp(&a->dst_end, &b->dst_end, sizeof a->dst_end) == 0));
+
+    return have_same_rules && agrees_at_transitions(a, b) && agrees_at_transitions(b, a);
+}
+
 bool time_zone_equal(const struct time_zone *a, const struct time_zone *b)
 {
     const bool are_fixed = a->period_count + b->period_count == 0 && !a->has_dst && !b->has_dst;

@@ -61,10 +61,15 @@ void time_zone_close(struct time_zone *zone);
 
 /* Whether both have the same name, or the same fixed offset. */
 bool time_zone_equal(const struct time_zone *a, const struct time_zone *b);
+/* Whether both have the same offset at every instant, whatever their names. */
+bool time_zone_same_offsets(const struct time_zone *a, const struct time_zone *b);
 /* The offset in effect at an instant. A NULL zone is UTC. */
 int32_t time_zone_offset(const struct time_zone *zone, int64_t instant);
 /* The offset of a local time. One that is repeated or skipped has that from before the transition. */
 int32_t time_zone_local_offset(const struct time_zone *zone, int64_t local);
+/* Replaces local times with their instants, both in microseconds since 1970, by that offset. The order
+ * of the times can change: one that the zone skips becomes later than those that follow it. */
+void time_zone_to_instants(const struct time_zone *zone, int64_t *us, size_t count);
 /* The earliest local time of this instant and all later ones. Unlike the local time, it never goes
  * back: it stands still before clocks are set back. */
 int64_t time_zone_earliest_local(const struct time_zone *zone, int64_t instant);

@@ -13,6 +13,7 @@
 #include "common/base/json.h"
 #include "common/base/memory_account.h"
 #include "common/base/utf8.h"
+#include "common/types/time_zone.h"
 
 enum { HEADER_FIXED_BYTES = 128, HEADER_ENTRY_BYTES = 16 /* for each field and each buffer */ };
 
@@ -29,6 +30,7 @@ enum {
 struct node {
     enum ArrowType type;
     uint32_t size;
+    const struct time_zone *zone; /* as in struct result_column */
     struct vector split; /* within a nested column: the values, or a container's end offsets */
     struct vector text;  /* printed or repaired values */
     struct buf validity;
@@ -70,15 +72,18 @@ static enum ArrowType arrow_type_of(struct column_type type, enum arrow_mapping 
     return TYPES[type.kind];
 }
 
-static bool set_type(struct ArrowSchema *schema, enum ArrowType type, const struct type_node *tree)
+static bool set_type(struct ArrowSchema *schema, const struct node *node,
+                     const struct type_node *tree)
 {
+    const enum ArrowType type = node->type;
     int64_t fields = 0;
 
     switch (type) {
     case NANOARROW_TYPE_DECIMAL128:
         return ArrowSchemaSetTypeDecimal(schema, type, tree->type.precision, tree->type.scale) == 0;
     case NANOARROW_TYPE_TIMESTAMP:
-        return ArrowSchemaSetTypeDateTime(schema, type, NANOARROW_TIME_UNIT_MICRO, NULL) == 0;
+        return ArrowSchemaSetTypeDateTime(schema, type, NANOARROW_TIME_UNIT_MICRO,
+                                          node->zone != NULL ? "UTC" : NULL) == 0;
     case NANOARROW_TYPE_STRUCT:
         for (uint32_t at = 1; at < tree->size; at += tree[at].size)
             fields++;
@@ -98,8 +103,7 @@ static bool add_node(struct arrow_writer *w, const struct type_node *tree, const
     node->size = tree->size;
     vector_init(&node->split, tree->size > 1 ? offset : tree->type);
     vector_init(&node->text, (struct column_type){.kind = TYPE_STRING});
-    if (!set_type(schema, node->type, tree) ||
-        (name[0] != 0 && ArrowSchemaSetName(schema, name) != 0))
+    if (!set_type(schema, node, tree) || (name[0] != 0 && ArrowSchemaSetName(schema, name) != 0))
         return false;
     if (node->type == NANOARROW_TYPE_MAP)
         schema = schema->children[0];
@@ -139,6 +143,7 @@ int arrow_writer_open(const struct result_column *columns, uint32_t count,
     for (uint32_t i = 0; ok && i < count; i++) {
         const struct type_node scalar = {.type = columns[i].type, .size = 1};
 
+        w->nodes[w->node_count].zone = columns[i].zone;
         ok = add_node(w, columns[i].tree != NULL ? columns[i].tree : &scalar, columns[i].name,
                       mapping, w->schema.children[i]);
     }
@@ -340,6 +345,8 @@ static int view_fixed(struct node *node, const struct vector *from, uint32_t beg
                 (int64_t)days_of(type_datetime_date(time)) * SECONDS_PER_DAY * 1000000 +
                 (int64_t)type_datetime_us(time);
         }
+        if (node->zone != NULL)
+            time_zone_to_instants(node->zone, to, rows);
     } else {
         for (uint32_t i = 0; i < rows; i++)
             ((__int128 *)to)[i] = ((const int64_t *)values)[i];

@@ -18,7 +18,8 @@ enum arrow_mapping {
 
 struct arrow_writer;
 
-/* Copies what it needs of `columns`. Returns 0 or TG_NOMEM; close the writer in either case. */
+/* Copies what it needs of `columns`, but borrows their zones. Returns 0 or TG_NOMEM; close the writer
+ * in either case. */
 int arrow_writer_open(const struct result_column *columns, uint32_t count,
                       enum arrow_mapping mapping, struct arrow_writer **writer);
 /* Accepts NULL. */

@@ -283,8 +283,9 @@ static int match_columns(struct arrow_rows *a)
         const bool is_boolean = column != NULL && column->value_type.kind == ARROW_BOOL;
         const struct row_target *reader = column != NULL ? only_reader(m, i) : NULL;
 
-        a->sources[i].may_copy = reader != NULL;
-        if (reader != NULL)
+        /* Unless the load names its zone, the converter takes a copied time for one of the table. */
+        a->sources[i].may_copy = reader != NULL && !(reader->needs_shift && !a->options->has_zone);
+        if (a->sources[i].may_copy)
             vector_init(&a->sources[i].copied, reader->type);
         a->sources[i].digits_column = is_boolean ? row_mapping_digits_column(m, i) : NULL;
         a->sources[i].as_json = is_boolean

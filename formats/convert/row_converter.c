@@ -432,8 +432,9 @@ static void convert_boolean_words(struct row_converter *c, const struct field_ro
     }
 }
 
-/* The local time of an instant is inexact in an hour that the load's zone repeats. A TIMESTAMP loses
- * nothing by that, because shift_times takes the instant from the text. */
+/* The local time of an instant is inexact in an hour that the load's zone repeats, and can be outside
+ * the years 0 to 9999. A TIMESTAMP loses nothing by that, because shift_times takes the instant from the
+ * text. Until then, a time outside those years is in UTC. */
 static void accept_instants(struct row_converter *c, const struct field_rows *rows, uint32_t index)
 {
     const struct type_rules in_utc = {.strict = c->options->strict_mode,
@@ -443,18 +444,20 @@ static void accept_instants(struct row_converter *c, const struct field_rows *ro
     struct vector *column = &c->columns[index];
 
     for (uint32_t r = 0; r < rows->rows; r++) {
-        if (c->bad[r] != CONVERT_BAD_ROUNDED && c->bad[r] != CONVERT_BAD_INEXACT)
+        if (c->bad[r] != CONVERT_BAD_ROUNDED && c->bad[r] != CONVERT_BAD_INEXACT &&
+            !(c->bad[r] == CONVERT_BAD_VALUE && c->mapping->targets[index].needs_shift))
             continue;
         const struct slice text = field_text(c, rows, r, c->mapping->targets[index].field);
         const char *bytes = (const char *)text.data;
-        union type_value value;
+        union type_value utc, value;
         const enum type_parse_result result =
-            type_parse(column->type, bytes, text.len, &in_utc, &value);
+            type_parse(column->type, bytes, text.len, &in_utc, &utc);
 
-        if ((result != TYPE_PARSED && result != TYPE_ROUNDED) ||
-            type_parse(column->type, bytes, text.len, &local, &value) != TYPE_PARSED)
+        if (result != TYPE_PARSED && result != TYPE_ROUNDED)
             continue;
-        ((int64_t *)column->fixed)[r] = value.i64;
+        const bool has_local =
+            type_parse(column->type, bytes, text.len, &local, &value) == TYPE_PARSED;
+        ((int64_t *)column->fixed)[r] = has_local ? value.i64 : utc.i64;
         if (column->has_nulls)
             column->nulls[r] = 0;
         c->bad[r] = result == TYPE_ROUNDED ? CONVERT_BAD_ROUNDED : 0;
@@ -537,6 +540,8 @@ static bool shift_times(struct row_converter *c, const struct field_rows *rows, 
 
         if (is_instant)
             *time = utc;
+        else if (target->needs_shift && !c->options->has_zone)
+            continue; /* in a cluster from release 0.1, such a local time is the table's */
         const bool is_lost =
             column_time_shift(time, is_instant ? NULL : zone,
                               target->needs_shift ? &c->options->now_zone : zone) != SHIFT_EXACT ||

@@ -66,7 +66,7 @@ static int fill_targets(const struct schema *schema, const struct load_options *
             target->tree = column->tree;
             if (declared_type_open(&target->declared, column) != 0)
                 return TG_NOMEM;
-            target->needs_shift = options->has_zone && declared_type_is_timestamp(column) &&
+            target->needs_shift = declared_type_is_timestamp(column) &&
                                   !time_zone_equal(&options->zone, &options->now_zone);
             target->is_auto = column->default_kind == DEFAULT_AUTO_INCREMENT;
             target->nullable = column->nullable || target->is_auto;

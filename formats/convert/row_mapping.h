@@ -31,7 +31,7 @@ struct row_target {
     bool is_unique_key; /* identifies the row, so it is never converted with loss */
     bool is_sign;       /* the delete sign */
     bool is_auto;       /* AUTO_INCREMENT: accepts NULL, which is then replaced */
-    bool needs_shift;   /* a TIMESTAMP, in a load that names another zone than the table's */
+    bool needs_shift;   /* a TIMESTAMP, in a load that has another zone than the table's */
     bool is_optional;   /* a row may omit it, and its key then keeps the value */
     bool is_clock;      /* a DATETIME sequence column whose default is the current time */
     uint8_t rule;       /* enum column_rule, for this load */

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/json.h"
+#include "common/catalog/declared_type.h"
 #include "common/types/type_widen.h"
 
 static const char *primitive_of(struct column_type type)
@@ -33,15 +34,25 @@ static bool is_promotion(struct column_type from, struct column_type to)
            from.kind != TYPE_DECIMAL;
 }
 
+static bool is_instant(const struct iceberg_field *field)
+{
+    return field->zone[0] != '\0';
+}
+
+/* Whether a field can keep the id of an earlier one of its column. */
+static bool is_promoted(const struct iceberg_field *from, const struct iceberg_field *to)
+{
+    return is_promotion(from->type, to->type) && is_instant(from) == is_instant(to);
+}
+
 static void print_type(const struct type_node *node, uint32_t id, struct buf *out);
 
-static void print_field(const char *name, const struct type_node *node, uint32_t id, bool required,
-                        struct buf *out)
+/* Prints a field up to its type. */
+static void begin_field(const char *name, uint32_t id, bool required, struct buf *out)
 {
     buf_printf(out, "{\"id\":%u,\"name\":", id);
     json_append_cstr(out, name);
     buf_printf(out, ",\"required\":%s,\"type\":", required ? "true" : "false");
-    print_type(node, id, out);
 }
 
 static void print_type(const struct type_node *node, uint32_t id, struct buf *out)
@@ -65,7 +76,8 @@ static void print_type(const struct type_node *node, uint32_t id, struct buf *ou
         buf_append_str(out, "{\"type\":\"struct\",\"fields\":[");
         for (uint32_t at = 1; at < node->size; at += node[at].size) {
             buf_append_str(out, at > 1 ? "," : "");
-            print_field(node[at].name, node + at, id + at, false, out);
+            begin_field(node[at].name, id + at, false, out);
+            print_type(node + at, id + at, out);
             buf_append_u8(out, '}');
         }
         buf_append_str(out, "]}");
@@ -96,8 +108,12 @@ static int choose_schema(struct iceberg_state *state, struct iceberg_contents *c
         const struct type_node scalar = {.type = column->type, .size = 1};
 
         buf_append_u8(&json, i > 0 ? ',' : '[');
-        print_field(column->name, column->tree != NULL ? column->tree : &scalar,
-                    contents->fields[i].id, contents->fields[i].required, &json);
+        begin_field(column->name, contents->fields[i].id, contents->fields[i].required, &json);
+        if (is_instant(&contents->fields[i]))
+            json_append_cstr(&json, "timestamptz");
+        else
+            print_type(column->tree != NULL ? column->tree : &scalar, contents->fields[i].id,
+                       &json);
         if (column->comment != NULL && column->comment[0] != '\0') {
             buf_append_str(&json, ",\"doc\":");
             json_append_cstr(&json, column->comment);
@@ -157,13 +173,15 @@ static bool map_column(struct iceberg_state *state, const struct iceberg_content
 {
     const struct iceberg_field *before = NULL;
 
-    for (uint32_t i = 0; i < old->field_count; i++)
-        if (old->fields[i].column == column->id && is_promotion(old->fields[i].type, column->type))
-            before = &old->fields[i];
     *field = (struct iceberg_field){
         .column = column->id, .type = column->type, .required = !column->nullable};
     memcpy(field->name, column->name, sizeof field->name);
-    if (kept != NULL && is_promotion(kept->type, column->type)) {
+    if (declared_type_is_timestamp(column))
+        memcpy(field->zone, state->timestamp_zone, sizeof field->zone);
+    for (uint32_t i = 0; i < old->field_count; i++)
+        if (old->fields[i].column == column->id && is_promoted(&old->fields[i], field))
+            before = &old->fields[i];
+    if (kept != NULL && is_promoted(kept, field)) {
         field->id = kept->id;
         field->required &= kept->required;
         if (before == NULL || before->id != kept->id)
@@ -172,7 +190,8 @@ static bool map_column(struct iceberg_state *state, const struct iceberg_content
     if (before != NULL) {
         field->id = before->id;
         field->required &= before->required;
-        return gives_values(before, column);
+        /* The table's zone can have changed while the column was a DATETIME. */
+        return gives_values(before, column) && strcmp(before->zone, field->zone) == 0;
     }
     field->id = state->last_field_id + 1;
     state->last_field_id += column->tree != NULL ? column->tree->size : 1;

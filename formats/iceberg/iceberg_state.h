@@ -49,12 +49,14 @@ enum iceberg_kind {
 const struct record_layout *iceberg_type_record(void);
 
 /* A visible column. The other nodes of a nested type have the ids that follow `id`, in preorder. */
-#define ICEBERG_FIELD_FIELDS(F)                          \
-    F(UINT(uint32_t), column)                            \
-    F(RANGE(uint32_t, 1, ICEBERG_FIELD_ID_MAX), id)      \
-    F(CHARS(NAME_BYTES), name)                           \
-    F(INLINE_AS(column_type, iceberg_type_record), type) \
-    F(BOOL, required)
+#define ICEBERG_FIELD_FIELDS(F)                                                             \
+    F(UINT(uint32_t), column)                                                               \
+    F(RANGE(uint32_t, 1, ICEBERG_FIELD_ID_MAX), id)                                         \
+    F(CHARS(NAME_BYTES), name)                                                              \
+    F(INLINE_AS(column_type, iceberg_type_record), type)                                    \
+    F(BOOL, required)                                                                       \
+    /* Of a timestamptz: the zone from which its values were converted. Feature level 4. */ \
+    F(ADDED(CHARS(NAME_BYTES)), zone)
 RECORD_DECLARE(iceberg_field, ICEBERG_FIELD_FIELDS);
 
 #define ICEBERG_SCHEMA_FIELDS(F)         \
@@ -194,27 +196,30 @@ RECORD_DECLARE(iceberg_tag, ICEBERG_TAG_FIELDS);
     F(UINT(uint64_t), until)
 RECORD_DECLARE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
 
-#define ICEBERG_STATE_FIELDS(F)                                                                  \
-    F(CHARS(NAME_BYTES), cluster)                                                                \
-    F(UINT(table_id), table)                                                                     \
-    F(TEXT(4096), location)                                                                      \
-    F(CHARS(UUID_TEXT_SIZE), uuid)                                                               \
-    F(RAW(struct iceberg_object), self)                                                          \
-    F(UINT(uint64_t), updated_us)                                                                \
-    F(RANGE(uint32_t, 0, ICEBERG_FIELD_ID_MAX), last_field_id)                                   \
-    F(RANGE(uint32_t, 0, INT32_MAX), next_schema_id)                                             \
-    F(LIST(RECORD(iceberg_schema), schema_count, 2 * ICEBERG_SNAPSHOTS_MAX), schemas)            \
-    F(RECORD(iceberg_contents), current)                                                         \
-    F(LIST(RECORD(iceberg_snapshot), snapshot_count, ICEBERG_SNAPSHOTS_MAX),                     \
-      snapshots) /* by number */                                                                 \
-    F(LIST(RECORD(iceberg_tag), tag_count, ICEBERG_TAGS_MAX), tags)                              \
-    F(LIST(RECORD(iceberg_retired), retired_count, 8 * ICEBERG_FILES_MAX), retired)              \
-    /* Kept partitions that the table has again, and a restore could remove. Feature level 3. */ \
-    F(ADDED(LIST(RECORD(iceberg_partition), saved_count, ICEBERG_PARTITIONS_MAX)), saved)        \
-    /* The last job and generation that had an external catalog, or 0. Feature level 3. */       \
-    F(ADDED(UINT(uint64_t)), catalog_job)                                                        \
-    F(ADDED(UINT(uint64_t)), catalog_generation)                                                 \
-    F(ADDED(CHARS(NAME_BYTES)), catalog_table) /* the name that a table job gave it there */
+#define ICEBERG_STATE_FIELDS(F)                                                                   \
+    F(CHARS(NAME_BYTES), cluster)                                                                 \
+    F(UINT(table_id), table)                                                                      \
+    F(TEXT(4096), location)                                                                       \
+    F(CHARS(UUID_TEXT_SIZE), uuid)                                                                \
+    F(RAW(struct iceberg_object), self)                                                           \
+    F(UINT(uint64_t), updated_us)                                                                 \
+    F(RANGE(uint32_t, 0, ICEBERG_FIELD_ID_MAX), last_field_id)                                    \
+    F(RANGE(uint32_t, 0, INT32_MAX), next_schema_id)                                              \
+    F(LIST(RECORD(iceberg_schema), schema_count, 2 * ICEBERG_SNAPSHOTS_MAX), schemas)             \
+    F(RECORD(iceberg_contents), current)                                                          \
+    F(LIST(RECORD(iceberg_snapshot), snapshot_count, ICEBERG_SNAPSHOTS_MAX),                      \
+      snapshots) /* by number */                                                                  \
+    F(LIST(RECORD(iceberg_tag), tag_count, ICEBERG_TAGS_MAX), tags)                               \
+    F(LIST(RECORD(iceberg_retired), retired_count, 8 * ICEBERG_FILES_MAX), retired)               \
+    /* Kept partitions that the table has again, and a restore could remove. Feature level 3. */  \
+    F(ADDED(LIST(RECORD(iceberg_partition), saved_count, ICEBERG_PARTITIONS_MAX)), saved)         \
+    /* The last job and generation that had an external catalog, or 0. Feature level 3. */        \
+    F(ADDED(UINT(uint64_t)), catalog_job)                                                         \
+    F(ADDED(UINT(uint64_t)), catalog_generation)                                                  \
+    F(ADDED(CHARS(NAME_BYTES)), catalog_table) /* the name that a table job gave it there */      \
+    /* The zone of the table's TIMESTAMP values. It stays "" if the state began before feature */ \
+    /* level 4: such columns are then timestamps without a zone, which Iceberg cannot promote. */ \
+    F(ADDED(CHARS(NAME_BYTES)), timestamp_zone)
 RECORD_DECLARE(iceberg_state, ICEBERG_STATE_FIELDS);
 
 /* The files that a long step has written so far. See lake_checkpoint.h. */

@@ -7,6 +7,7 @@
 
 #include "common/base/calendar.h"
 #include "common/base/utf8.h"
+#include "common/types/time_zone.h"
 
 enum order { ORDER_NONE, ORDER_INTEGER, ORDER_REAL, ORDER_BYTES };
 
@@ -100,8 +101,18 @@ static __int128 exported_integer(struct column_type type, __int128 stored)
     return type.kind == TYPE_DATE ? days_of((uint32_t)stored) : stored;
 }
 
-void iceberg_stats_add(struct iceberg_stats *s, const struct vector *column, uint32_t begin,
-                       uint32_t rows)
+/* Instants are not always in the order of their local times, so each one is converted. */
+static void add_instant(struct iceberg_stats *s, const struct vector *column, uint32_t row,
+                        const struct time_zone *zone)
+{
+    int64_t us = (int64_t)exported_integer(column->type, stored_integer(column, row));
+
+    time_zone_to_instants(zone, &us, 1);
+    add_integer(s, us);
+}
+
+void iceberg_stats_add(struct iceberg_stats *s, const struct vector *column,
+                       const struct time_zone *zone, uint32_t begin, uint32_t rows)
 {
     const enum order order = order_of(column->type);
     struct iceberg_stats stored = {0};
@@ -109,6 +120,8 @@ void iceberg_stats_add(struct iceberg_stats *s, const struct vector *column, uin
     for (uint32_t row = begin; row < begin + rows; row++) {
         if (vector_is_null(column, row)) {
             s->nulls++;
+        } else if (zone != NULL) {
+            add_instant(s, column, row, zone);
         } else if (order == ORDER_INTEGER) {
             add_integer(&stored, stored_integer(column, row));
         } else if (order == ORDER_REAL) {

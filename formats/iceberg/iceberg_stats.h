@@ -24,8 +24,9 @@ struct iceberg_stats {
     struct iceberg_bound lower, upper;
 };
 
-void iceberg_stats_add(struct iceberg_stats *stats, const struct vector *column, uint32_t begin,
-                       uint32_t rows);
+/* `zone` is that of the stored values of a timestamptz, and NULL for any other field. */
+void iceberg_stats_add(struct iceberg_stats *stats, const struct vector *column,
+                       const struct time_zone *zone, uint32_t begin, uint32_t rows);
 /* Appends an entry to an iceberg_file's `stats`. */
 void iceberg_stats_encode(const struct iceberg_stats *stats, const struct iceberg_field *field,
                           struct buf *out);

@@ -18,6 +18,20 @@ enum {
     DELETE_BATCH_ROWS = 1024
 };
 
+/* The zone of the stored values of a timestamptz field, or NULL for any other field. */
+static const struct time_zone *zone_of(const struct lake_files *f, uint32_t field)
+{
+    return f->contents->fields[field].zone[0] != '\0' ? &f->zone : NULL;
+}
+
+static int open_zone(struct lake_files *f)
+{
+    for (uint32_t i = 0; i < f->contents->field_count; i++)
+        if (zone_of(f, i) != NULL)
+            return time_zone_open_recorded(f->contents->fields[i].zone, &f->zone, f->msg);
+    return 0;
+}
+
 int lake_files_open(struct lake_files *f)
 {
     if (f->file_rows == 0)
@@ -32,9 +46,12 @@ int lake_files_open(struct lake_files *f)
     for (uint32_t i = 0; i < count; i++) {
         const struct schema_column *column = &schema->columns[schema_declared(schema, i)];
 
-        columns[i] = (struct result_column){column->name, column->type, column->tree};
+        columns[i] =
+            (struct result_column){column->name, column->type, column->tree, zone_of(f, i)};
     }
-    int err = arrow_writer_open(columns, count, ARROW_ICEBERG, &f->arrow);
+    int err = open_zone(f);
+    if (err == 0)
+        err = arrow_writer_open(columns, count, ARROW_ICEBERG, &f->arrow);
     for (uint32_t i = 0; i < count && err == 0; i++)
         err = arrow_writer_set_field(f->arrow, i, f->contents->fields[i].id,
                                      f->contents->fields[i].required);
@@ -50,6 +67,7 @@ void lake_files_close(struct lake_files *f)
     record_close(iceberg_file_record, &f->file);
     converter_close(f->converter);
     arrow_writer_close(f->arrow);
+    time_zone_close(&f->zone);
     free(f->stats);
     buf_close(&f->keys.hashes);
     buf_close(&f->key);
@@ -178,7 +196,7 @@ int lake_files_add(struct lake_files *f, const struct vector *columns, uint32_t 
             (err = add_keys(f, columns, at, at + count)) != 0)
             break;
         for (uint32_t i = 0; i < MIN(f->contents->field_count, ICEBERG_STATS_FIELDS_MAX); i++)
-            iceberg_stats_add(&f->stats[i], &columns[i], at, count);
+            iceberg_stats_add(&f->stats[i], &columns[i], zone_of(f, i), at, count);
         arrow_writer_batch(f->arrow, columns, at, count, &f->input);
         f->file.rows += count;
         f->file.arrow_bytes += f->input.len;
@@ -324,8 +342,8 @@ static int send_positions(struct lake_files *f, struct arrow_writer *arrow,
 static int write_positions(struct lake_files *f, const struct iceberg_file *input,
                            struct slice deleted)
 {
-    static const struct result_column schema[] = {{"file_path", {.kind = TYPE_STRING}, NULL},
-                                                  {"pos", {.kind = TYPE_BIGINT}, NULL}};
+    static const struct result_column schema[] = {{.name = "file_path", .type.kind = TYPE_STRING},
+                                                  {.name = "pos", .type.kind = TYPE_BIGINT}};
     char name[ICEBERG_NAME_BYTES];
     struct buf path = BUF_INIT;
     struct vector columns[2];

@@ -6,6 +6,7 @@
 #define TG_PARTICIPANT_EXPORT_LAKE_FILES_H
 
 #include "common/proto/msg_read.h"
+#include "common/types/time_zone.h"
 #include "participant/export/lake_keys.h"
 
 /* The caller sets the first group, whose pointers are borrowed, and zeroes the rest. */
@@ -23,6 +24,7 @@ struct lake_files {
     struct iceberg_file *list;
     uint32_t count;
 
+    struct time_zone zone; /* of the stored values of timestamptz fields, if there are any */
     struct arrow_writer *arrow;
     struct converter *converter; /* NULL between files */
     struct iceberg_file file;

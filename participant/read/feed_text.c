@@ -25,10 +25,13 @@ struct change {
 static const struct type_node NAMES[] = {{.type.kind = TYPE_ARRAY, .size = 2},
                                          {.type.kind = TYPE_STRING, .size = 1}};
 static const struct result_column ARROW_METADATA[] = {
-    {"_version", {.kind = TYPE_BIGINT}, NULL}, {"_time_us", {.kind = TYPE_BIGINT}, NULL},
-    {"_op", {.kind = TYPE_STRING}, NULL},      {"_action", {.kind = TYPE_STRING}, NULL},
-    {"_omitted", {.kind = TYPE_ARRAY}, NAMES}, {"_partition", {.kind = TYPE_STRING}, NULL},
-    {"_values", {.kind = TYPE_STRING}, NULL},
+    {.name = "_version", .type.kind = TYPE_BIGINT},
+    {.name = "_time_us", .type.kind = TYPE_BIGINT},
+    {.name = "_op", .type.kind = TYPE_STRING},
+    {.name = "_action", .type.kind = TYPE_STRING},
+    {.name = "_omitted", .type.kind = TYPE_ARRAY, .tree = NAMES},
+    {.name = "_partition", .type.kind = TYPE_STRING},
+    {.name = "_values", .type.kind = TYPE_STRING},
 };
 enum { ARROW_METADATA_COUNT = sizeof ARROW_METADATA / sizeof ARROW_METADATA[0] };
 

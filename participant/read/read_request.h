@@ -66,7 +66,7 @@ struct read_request {
     struct buf from[READ_KEYS_MAX]; /* unparsed values; owned */
     struct buf to[READ_KEYS_MAX];
     struct time_zone zone;   /* for keys and `where`; without a name, the table's; owned */
-    bool has_zone_parameter; /* unlike SQL, such a read cannot convert a TIMESTAMP */
+    bool has_zone_parameter; /* unlike SQL, such a read cannot print a TIMESTAMP in that zone */
 };
 
 /* Fetches the nth value of a query parameter: 0, TG_NOT_FOUND, TG_INVALID, TG_TOO_LARGE. */
@@ -96,7 +96,8 @@ struct read_terms {
     uint32_t *tablets;     /* indexes of the point's tablets that can hold matching rows; owned */
     struct time_zone zone; /* the request's, or else the table's if the read needs one */
     bool owns_zone;
-    bool *named; /* per partition of the point; owned; NULL = all */
+    struct time_zone table_zone; /* opened if `output` refers to it; owned */
+    bool *named;                 /* per partition of the point; owned; NULL = all */
 };
 /* Fails with TG_INVALID (unknown column or partition, invalid or too many key values) or TG_NOMEM. Close terms
  * even on failure. */

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "common/base/check.h"
+#include "common/catalog/column_time.h"
 #include "common/catalog/declared_type.h"
 #include "common/catalog/key_prefix.h"
 #include "common/catalog/row_key.h"
@@ -226,6 +227,29 @@ static int select_zone(const struct read_request *request, const struct msg_read
                : 0;
 }
 
+/* Makes Arrow and Parquet show each TIMESTAMP as an instant. A backup copies the stored local times
+ * instead, and records their zone. */
+static int select_instants(const struct read_request *request,
+                           const struct msg_read_point_reply *point, struct read_terms *terms,
+                           struct tg_errmsg *msg)
+{
+    const struct schema *schema = &point->schema;
+    bool has_instants = false;
+
+    if (request->format != RESULT_ARROW || request->for_backup ||
+        !column_time_has_timestamp(schema))
+        return 0;
+    for (uint32_t i = 0; i < terms->output_count; i++) {
+        if (declared_type_is_timestamp(&schema->columns[schema_find_id(schema, terms->ids[i])])) {
+            terms->output[i].zone = &terms->table_zone;
+            has_instants = true;
+        }
+    }
+    return has_instants ? time_zone_open_recorded(table_zones_for_timestamps(&point->zones),
+                                                  &terms->table_zone, msg)
+                        : 0;
+}
+
 static struct expr *resolve_with_zones(void *program, const char *name)
 {
     const struct schema *schema = ((struct schema_program *)program)->schema;
@@ -261,7 +285,7 @@ static int check_zone(const struct read_request *request, const struct msg_read_
         if (!declared_type_is_timestamp(&schema->columns[i]))
             continue;
         for (uint32_t n = 0; n < terms->output_count; n++)
-            is_used |= terms->ids[n] == schema->columns[i].id;
+            is_used |= terms->ids[n] == schema->columns[i].id && terms->output[n].zone == NULL;
         if (is_used)
             err = tg_fail(msg, TG_INVALID,
                           "this read cannot convert TIMESTAMP column '%s' from time zone %s; omit "
@@ -286,6 +310,8 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
         err = check_key_order(schema, msg);
     if (err == 0)
         err = select_columns(request, schema, terms, msg);
+    if (err == 0)
+        err = select_instants(request, point, terms, msg);
     if (err == 0 && request->has_zone_parameter)
         err = check_zone(request, point, terms, msg);
     if (err != 0)
@@ -323,6 +349,7 @@ void read_terms_close(struct read_terms *terms)
 {
     if (terms->owns_zone)
         time_zone_close(&terms->zone);
+    time_zone_close(&terms->table_zone);
     free(terms->tablets);
     free(terms->named);
     free(terms->condition.where);

@@ -745,7 +745,8 @@ int revert_scan_count(const struct revert_scan *scan, struct msg_revert_reply *r
     struct result_column *keys = tg_must_calloc(schema->key_count, sizeof *keys);
 
     for (uint32_t i = 0; i < schema->key_count; i++)
-        keys[i] = (struct result_column){schema->columns[i].name, schema->columns[i].type, NULL};
+        keys[i] = (struct result_column){.name = schema->columns[i].name,
+                                         .type = schema->columns[i].type};
     reply->plan =
         (struct revert_options){.version = scan->request->version,
                                 .read = scan->point->version,

@@ -19,6 +19,7 @@ PRIMITIVES = {
     "double": pa.float64(),
     "date": pa.date32(),
     "timestamp": pa.timestamp("us"),
+    "timestamptz": pa.timestamp("us", "UTC"),
     "string": pa.string(),
     "binary": pa.binary(),
 }
@@ -87,7 +88,7 @@ def file_ids(field):
 def check_statistics(entry, field, column):
     kind, key = field["type"], field["id"]
     assert entry["null_value_counts"].get(key, column.null_count) == column.null_count
-    if kind in ("date", "timestamp"):
+    if kind in ("date", "timestamp", "timestamptz"):
         column = column.cast(pa.int32() if kind == "date" else pa.int64())
     values = column.drop_null().to_pylist()
     for side, extreme in (("lower_bounds", min), ("upper_bounds", max)):
@@ -200,6 +201,8 @@ class Table:
             column = pa.nulls(len(rows))
             if stored := found.get(field["id"]):
                 assert file_ids(stored)[1:] == nested_ids(field["type"])
+                if pa.types.is_timestamp(stored.type):  # a cast would hide a wrong zone
+                    assert stored.type == arrow_type(field["type"])
                 column = rows[stored.name].cast(arrow_type(field["type"]) or stored.type)
             assert not (field["required"] and (stored is None or stored.nullable))
             check_statistics(entry, field, column)

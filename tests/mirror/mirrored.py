@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A PostgreSQL database and its mirror. The comparison shares no code with --verify."""
 
+import datetime
 import itertools
 import re
 import subprocess
+import zoneinfo
 from pathlib import Path
 from urllib.parse import quote
 
@@ -16,6 +18,7 @@ NUMBERS = itertools.count()
 PLAIN_OUTPUT = """SET DateStyle = ISO; SET TimeZone = UTC; SET IntervalStyle = postgres;
     SET extra_float_digits = 1; SET bytea_output = hex; SET client_encoding = UTF8"""
 NATIVE = "boolean smallint integer bigint double date bytea timestamp".split()
+WITH_MODIFIER = "numeric(", "timestamp("
 
 
 def as_stored(name, kind):
@@ -23,11 +26,14 @@ def as_stored(name, kind):
     name = '"' + name.replace('"', '""') + '"'
     if kind == "real":
         return f"{name}::float8"
-    if kind.startswith("timestamp") and kind.endswith("zone"):
-        return f"{name}::timestamp"
-    if not kind.endswith("]") and (kind.split()[0] in NATIVE or kind.startswith("numeric(")):
+    if not kind.endswith("]") and (kind.split()[0] in NATIVE or kind.startswith(WITH_MODIFIER)):
         return name
     return f"CASE WHEN num_nonnulls({name}) = 1 THEN format('%s', {name}) END"
+
+
+def print_row(row):
+    """As repr() prints a row from pyarrow, which has another object for UTC than psycopg."""
+    return repr(row).replace(repr(datetime.UTC), repr(zoneinfo.ZoneInfo("UTC")))
 
 
 class Mirrored:
@@ -98,7 +104,7 @@ class Mirrored:
             connection.execute(PLAIN_OUTPUT)
             for name, quoted, columns, kinds in connection.execute(listing).fetchall():
                 query = f"SELECT {', '.join(map(as_stored, columns, kinds))} FROM {quoted}"
-                tables[name] = columns, sorted(map(repr, connection.execute(query)))
+                tables[name] = columns, sorted(map(print_row, connection.execute(query)))
         return tables
 
     def stored(self):

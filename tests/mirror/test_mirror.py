@@ -39,7 +39,7 @@ VALUES = {
     "bytea": ["", "\\x00ff5c0a"],
     "date": ["0001-01-01", "9999-12-31", "2024-02-03"],
     "timestamp": ["0001-01-01", "9999-12-31 23:59:59.999999"],
-    "timestamptz": ["2024-10-27 02:30:00.5+01", "1890-01-01 00:00+05"],
+    "timestamptz": ["2024-10-27 02:30:00.5+01", "1890-01-01 00:00+05", "9999-12-31 23:59:59Z"],
     "time": ["24:00", "01:02:03.000004"],
     "timetz": ["01:02+03"],
     "interval": ["-1 year 2 days 00:00:03.5"],
@@ -66,6 +66,7 @@ PARTITIONED = """CREATE TABLE p (k int PRIMARY KEY, v text) PARTITION BY RANGE (
     ALTER TABLE p ATTACH PARTITION p1 FOR VALUES FROM (10) TO (20);
     INSERT INTO p VALUES (1, 'a'), (11, 'b')"""
 NEW_PARTITION = "CREATE TABLE p2 PARTITION OF p FOR VALUES FROM (20) TO (30)"
+INSTANT, LOCAL = "timestamp[us, tz=UTC]", "timestamp[us]"
 WRITE = "UPDATE t SET k = k + 10 WHERE k = (SELECT min(k) FROM t)"
 
 
@@ -96,6 +97,44 @@ def test_values_in_copy_and_stream(m):
     m.source(insert)
     assert not m.sync()
     assert "t: equal, 18 rows" in m.run("--verify")
+
+
+def test_instants_in_a_cluster_whose_zone_repeats_an_hour(postgres, cluster):
+    c = cluster(1, 1)
+    c.sql("SET GLOBAL time_zone = 'Europe/Berlin'")
+    first, second = "'2024-10-27 02:30+02'", "'2024-10-27 02:30+01'"
+    with mirrored(postgres, c) as m:
+        m.source(
+            "CREATE TABLE t (at timestamptz PRIMARY KEY, v timestamp); CREATE TABLE keyless (v int)",
+            "ALTER TABLE keyless REPLICA IDENTITY FULL",
+            f"INSERT INTO t VALUES ({first}, {first}), ({second}, {second})",
+            "INSERT INTO keyless VALUES (1)",
+        )
+        m.sync()
+        assert [str(kind) for kind in m.scan("t")[0].schema.types] == [INSTANT, LOCAL]
+        m.source(
+            f"UPDATE t SET at = '2100-01-01 00:00Z' WHERE at = {second}",
+            f"ALTER TABLE keyless ADD at timestamptz DEFAULT {second}",
+            f"INSERT INTO keyless VALUES (2, {first}); DELETE FROM keyless WHERE v = 1",
+        )
+        assert not m.sync()
+        for kind in "timestamptz", "timestamp":
+            m.source(f"ALTER TABLE t ALTER v TYPE {kind}")
+            assert m.sync() == {"t"}
+        m.run("--verify")
+
+
+def test_a_mirror_from_release_0_3_keeps_datetime(m):
+    m.run("--once")
+    [[settings]] = m.target("SELECT definition FROM _mirror WHERE oid = 0")
+    settings = json.loads(settings)
+    del settings["keeps_instants"]
+    m.target(f"UPDATE _mirror SET definition = '{json.dumps(settings)}' WHERE oid = 0")
+    for change in "CREATE TABLE t (a timestamptz PRIMARY KEY)", "ALTER TABLE t ADD b timestamptz":
+        m.source(change)
+        m.run("--once")
+    assert [str(kind) for kind in m.scan("t")[0].schema.types] == [LOCAL, LOCAL]
+    assert "time_zone" not in m.target("SHOW CREATE TABLE t")[0][1]
 
 
 def test_values_as_defaults(m):

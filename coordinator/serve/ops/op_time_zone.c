@@ -84,18 +84,16 @@ static int record_offset(const struct op_call *call, const struct table *table,
     return err;
 }
 
-/* Compares them four times a year, over the range of MySQL's TIMESTAMP. A zone that cannot be read
- * equals only itself. */
+/* A zone that cannot be read equals only itself. */
 static bool have_same_offsets(const char *first, const char *second)
 {
     struct time_zone a = {0}, b = {0};
 
     if (strcmp(first, second) == 0)
         return true;
-    bool are_same = time_zone_open_recorded(first, &a, NULL) == 0 &&
-                    time_zone_open_recorded(second, &b, NULL) == 0;
-    for (int64_t instant = 0; are_same && instant <= INT32_MAX; instant += 91 * 86400)
-        are_same = time_zone_offset(&a, instant) == time_zone_offset(&b, instant);
+    const bool are_same = time_zone_open_recorded(first, &a, NULL) == 0 &&
+                          time_zone_open_recorded(second, &b, NULL) == 0 &&
+                          time_zone_same_offsets(&a, &b);
     time_zone_close(&a);
     time_zone_close(&b);
     return are_same;

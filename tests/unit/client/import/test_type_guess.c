@@ -131,7 +131,7 @@ static void test_types_hold_their_values(void **state)
             assert_true(role == ROLE_VALUE || type_can_be_key(type));
             chosen[role] |= 1u << type.kind;
             for (int i = 0; i < VALUES; i++) {
-                store(type, texts[i], &zone, stored[i]);
+                store(type, texts[i], type_guess_is_instant(&guess) ? NULL : &zone, stored[i]);
                 for (int j = 0; role == ROLE_UNIQUE_KEY && j < i; j++)
                     if (strcmp(texts[i], texts[j]) != 0 && strcmp(stored[i], stored[j]) == 0)
                         fail_msg("\"%s\" and \"%s\" are one key", texts[i], texts[j]);

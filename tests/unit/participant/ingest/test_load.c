@@ -257,6 +257,28 @@ static void test_json_wide_numbers(void **state)
     teardown(&f);
 }
 
+/* The plan has no zone of the cluster, as in one from release 0.1, whose loads default to +08:00. */
+static void give_table_utc(struct msg_txn_begin_reply *plan)
+{
+    strcpy(plan->zones.table, "UTC");
+}
+
+static void test_instants_go_to_the_zone_of_the_table(void **state)
+{
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_DUPLICATE, 1, "a INT, t DATETIME, plain DATETIME", 1);
+    f.world.schema.columns[1].mysql_type = strdup("timestamp");
+    f.world.edit_plan = give_table_utc;
+    assert_int_equal(load(&f, "",
+                          "1\t2024-01-01T00:00:00Z\t2024-01-01T00:00:00Z\n"
+                          "2\t2024-01-01 00:00:00\t2024-01-01 00:00:00\n"),
+                     LOAD_SUCCESS);
+    check_rows(&f, "1|2024-01-01 00:00:00|2024-01-01 08:00:00\n"
+                   "2|2024-01-01 00:00:00|2024-01-01 00:00:00\n");
+    teardown(&f);
+}
+
 static void test_json_without_matching_keys(void **state)
 {
     struct fixture f;
@@ -760,6 +782,7 @@ int main(void)
         cmocka_unit_test(test_bad_row_is_counted_and_logged),
         cmocka_unit_test(test_zero_tolerance_stops_early),
         cmocka_unit_test(test_json_wide_numbers),
+        cmocka_unit_test(test_instants_go_to_the_zone_of_the_table),
         cmocka_unit_test(test_json_without_matching_keys),
         cmocka_unit_test(test_json_missing_key_uses_default),
         cmocka_unit_test(test_json_malformed_document),

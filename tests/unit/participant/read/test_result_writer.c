@@ -115,8 +115,9 @@ static void test_values_as_csv(void **state)
 
 static void test_row_prefix(void **state)
 {
-    const struct result_column columns[] = {{"a\"b", {.kind = TYPE_INT}, NULL},
-                                            {"c", {.kind = TYPE_VARCHAR, .length = 4}, NULL}};
+    const struct result_column columns[] = {
+        {.name = "a\"b", .type.kind = TYPE_INT},
+        {.name = "c", .type = {.kind = TYPE_VARCHAR, .length = 4}}};
     const struct result_prefix prefix = {"\"_version\":7,", "7,"};
     struct vector vectors[2];
     struct result_writer writer;
