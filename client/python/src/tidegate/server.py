@@ -37,9 +37,11 @@ _RESERVATION_PORT = 8099
 _PORT_OFFSETS = range(2000, 23601, 100)
 # The variables that would change how the node is reached. They are usually meant for another one.
 _WITHHELD_VARIABLES = ("PASSWORD", "ROOT_PASSWORD", "TLS_", "HOST", "ADVERTISE_HOST", "PUBLIC_URL")
+# The node's client is closed first, so a drain would only delay each stop by two seconds.
+_DEFAULT_VARIABLES = {"TIDEGATE_LOG_LEVEL": "warn", "TIDEGATE_DRAIN_S": "0"}
 _LOG_LEVELS = {"DEBUG": logging.DEBUG, "INFO": logging.INFO, "WARN": logging.WARNING}
 _MESSAGES_KEPT = 20
-_STOP_TIMEOUT_S = 90  # each of the two servers gives its requests 30 s
+_STOP_TIMEOUT_S = 90
 
 
 class StartError(Error):
@@ -72,7 +74,7 @@ def _node_environment() -> dict[str, str]:
         return prefix == "TIDEGATE" and (is_port or option.startswith(_WITHHELD_VARIABLES))
 
     inherited = {name: value for name, value in os.environ.items() if not is_withheld(name)}
-    return {"TIDEGATE_LOG_LEVEL": "warn", **inherited, "TIDEGATE_LOG_FORMAT": "json"}
+    return {**_DEFAULT_VARIABLES, **inherited, "TIDEGATE_LOG_FORMAT": "json"}
 
 
 def _reserved_offsets() -> Generator[int, None, None]:
@@ -153,7 +155,7 @@ class _Node:
         raise StartError(f'could not start a node in "{self.path}": {self._explain()}')
 
     def stop(self) -> None:
-        """Lets running requests finish, and returns once the servers have exited."""
+        """Asks the servers to stop, and returns once they have exited."""
         if self not in _Node.running:
             return
         try:
