@@ -22,7 +22,7 @@ import urllib3
 from urllib3 import BaseHTTPResponse
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, SSLError
 
-from .errors import ConflictError, Error, OutcomeUnknownError, RequestError, UnavailableError
+from .errors import ConflictError, OutcomeUnknownError, RequestError, UnavailableError
 
 T = TypeVar("T")
 log = logging.getLogger("tidegate")
@@ -30,6 +30,9 @@ log = logging.getLogger("tidegate")
 DEFAULT_PORT = 8030
 SCHEMES = (None, "http", "https")
 IDLE_CONNECTIONS = 16  # per coordinator
+PAUSE_S_MAX = 1.0
+# Reasons of OpenSSL that a retry does not cure: a wrong certificate, or a port without TLS.
+TLS_MISMATCHES = ("CERTIFICATE_VERIFY_FAILED", "WRONG_VERSION_NUMBER")
 DORIS_PREFIX = re.compile(r"^(\[[-\w]+\])?(TStatus: )?(errCode = \d, detailMessage = )?")
 
 
@@ -68,11 +71,13 @@ class Retry:
             raise UnavailableError(
                 f"could not {self.what} within {self._seconds:g} s: {failure}"
             ) from failure.__cause__
-        log.info("could not %s, and will retry: %s", self.what, failure)
+        is_lasting = self._pause < PAUSE_S_MAX <= 2 * self._pause  # warn once, after about a second
+        level = logging.WARNING if is_lasting else logging.INFO
+        log.log(level, "could not %s; retrying for %g s: %s", self.what, self._seconds, failure)
         time.sleep(min(self._pause * random.uniform(0.5, 1), self._deadline - now))
-        self._pause = min(2 * self._pause, 1)
+        self._pause = min(2 * self._pause, PAUSE_S_MAX)
 
-    def unknown_outcome(self, label: str, reason: Error) -> OutcomeUnknownError:
+    def unknown_outcome(self, label: str, reason: Exception) -> OutcomeUnknownError:
         return OutcomeUnknownError(
             f"the outcome is unknown, so repeat the write only with the label {label!r}: {reason}",
             label,
@@ -186,9 +191,9 @@ def network_errors(peer: str) -> Iterator[None]:
     try:
         yield
     except HTTPError as error:
-        if isinstance(error, SSLError) and isinstance(error.args[0], ssl.SSLCertVerificationError):
+        if isinstance(error, SSLError) and getattr(error.args[0], "reason", "") in TLS_MISMATCHES:
             raise RequestError(
-                f"could not verify the certificate of {peer}: {error}; check ca_file and the host name"
+                f"could not use TLS with {peer}: {error}; check the address and ca_file"
             ) from error
         was_connected = not isinstance(error, ConnectTimeoutError)  # includes a refused connection
         raise Transient(f"{peer}: {error}", may_have_applied=was_connected) from error
@@ -259,6 +264,6 @@ def had_no_effect(response: BaseHTTPResponse) -> bool:
     body = document(response)
     return (
         "X-Tidegate-Starting" in response.headers
-        or body.get("Status") == "Fail"
+        or body.get("Status") in ("Fail", "Label Already Exists")
         or (body.get("code"), body.get("msg")) == (503, "Error")  # there was no participant
     )

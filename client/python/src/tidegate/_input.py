@@ -176,11 +176,11 @@ def _batches(data: Any) -> Iterator[pa.RecordBatch]:
         yield data
     elif _is_frame(data) or isinstance(data, Mapping):
         table = _as_table(data)
-        yield from table.to_batches() or [pa.RecordBatch.from_pylist([], table.schema)]
+        yield from table.to_batches() or [_empty_batch(table.schema)]
     elif hasattr(data, "__arrow_c_stream__"):
         is_reader = isinstance(data, pa.RecordBatchReader)  # it keeps the types of exceptions
         reader = data if is_reader else pa.RecordBatchReader.from_stream(data)
-        yield pa.RecordBatch.from_pylist([], reader.schema)
+        yield _empty_batch(reader.schema)
         yield from reader
     elif isinstance(data, Iterable) and not isinstance(data, str | bytes):
         for item in data:
@@ -192,6 +192,10 @@ def _batches(data: Any) -> Iterator[pa.RecordBatch]:
             f"could not load a {type(data).__name__}; pass a frame, an Arrow stream, an iterable "
             "of those, or a function that returns one"
         )
+
+
+def _empty_batch(schema: pa.Schema) -> pa.RecordBatch:
+    return pa.RecordBatch.from_arrays([pa.nulls(0, field.type) for field in schema], schema=schema)
 
 
 def _mark_started(iterator: object) -> None:

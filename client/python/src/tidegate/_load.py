@@ -10,7 +10,7 @@ from ._http import Transient, Transport, expect, route
 from ._input import Input, InputFailure
 from ._progress import Progress
 from ._schema import TableName
-from .errors import Error, InputConsumedError, RequestError
+from .errors import InputConsumedError, RequestError
 
 Exact: TypeAlias = bool | Literal["allow_rounding"]
 
@@ -85,7 +85,7 @@ class Load:
 
         try:
             response = retry.run(attempt)
-        except Error as error:
+        except Exception as error:
             if retry.in_doubt and not _rules_out_a_commit(error):
                 raise retry.unknown_outcome(label, error) from error
             raise
@@ -123,7 +123,7 @@ class Load:
             )
 
 
-def _rules_out_a_commit(error: Error) -> bool:
+def _rules_out_a_commit(error: Exception) -> bool:
     """Whether the server has judged the label or the rows. Other refusals, as of a password that
     was changed meanwhile, say nothing about an earlier attempt."""
     return isinstance(error, RequestError) and error.status in (409, 422)

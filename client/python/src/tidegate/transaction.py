@@ -133,14 +133,12 @@ class Transaction:
         retry.in_doubt = self.state == "unknown"
         try:
             response = retry.run(lambda: self._advance("commit", **self._condition))
-        except Error as error:
-            # An abort that succeeds also settles any attempt whose response was lost.
-            if self._abandon() or not retry.in_doubt:
-                raise
-            self.state, self._has_failed = "unknown", False
-            raise retry.unknown_outcome(self.label, error) from error
-        except BaseException:  # such as KeyboardInterrupt
-            self.state = "unknown"
+        except BaseException as error:
+            if retry.in_doubt or not isinstance(error, Error):  # such as KeyboardInterrupt
+                self.state = "unknown"
+            self._abandon()  # if it succeeds, no attempt can commit any more
+            if self.state == "unknown" and isinstance(error, Error):
+                raise retry.unknown_outcome(self.label, error) from error
             raise
         self.state = "committed"
         for table in {load.name.table for load in self._loads}:
@@ -210,22 +208,22 @@ class Transaction:
             self._must_restart, self._sent = False, 0
         response = {}
         for load in self._loads[self._sent :]:
+            self._must_restart = True  # unless the load is known to be in the transaction
             try:
                 response = load.send(txn_id=self.id, two_phase_commit=True)
             except Transient as failure:
-                self._must_restart = True
                 failure.may_have_applied = False  # this transaction will never commit
                 raise
+            self._must_restart = False
             self._sent += 1
         return response
 
     def _advance(self, operation: str, **headers: str) -> dict[str, Any]:
-        if self.state == "open":
-            self._send_loads()
+        self._send_loads()
         response, error = self._request(operation, txn_id=str(self.id), **headers)
         if error is None or _reported_state(error) in ("committed", "visible"):
             return response
-        if self.state == "open" and str(error).startswith(TOO_FEW_REPLICAS):
+        if self.state != "precommitted" and str(error).startswith(TOO_FEW_REPLICAS):
             self._must_restart = True
             raise Transient(str(error), may_have_applied=False)
         raise error
@@ -244,18 +242,18 @@ class Transaction:
         succeeded = body["status"] == "Success"
         return body, None if succeeded else refusal(error_message(response), response)
 
-    def _abandon(self) -> bool:
-        """Tries to abort after an error, and returns whether the server has confirmed it."""
-        if self.state in ("committed", "aborted", "unknown"):
-            return self.state == "aborted"
-        self.state = "aborted"
-        self._has_failed = True
+    def _abandon(self) -> None:
+        """Tries to abort after an error. Unless a commit was sent, nothing commits even if this fails."""
+        if self.state in ("committed", "aborted"):
+            return
         try:
             Retry(f"abort {self.label!r}", min(CLEANUP_S, self._http.retry_for)).run(self._abort)
         except Error as error:
+            if self.state == "unknown":
+                return
             log.warning("transaction %d of database %s may stay open: %s", self.id, self.db, error)
-            return False
-        return True
+        self.state = "aborted"
+        self._has_failed = True
 
     @contextlib.contextmanager
     def _abandoning(self) -> Iterator[None]:

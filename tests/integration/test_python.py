@@ -1,0 +1,335 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Python package on a healthy cluster. test_python_faults.py has the failures, and
+engines/test_recipes.py has pandas, Polars and DuckDB."""
+
+import datetime
+import io
+import itertools
+import math
+import os
+import sys
+from decimal import Decimal
+
+import pyarrow as pa
+import pytest
+
+import tide
+import tidegate
+from python_client import frame, keys, new_table, reader
+
+
+@pytest.fixture(scope="module")
+def c():
+    with tide.Cluster(1, 1) as c:
+        c.sql("CREATE DATABASE d")
+        yield c
+
+
+@pytest.fixture
+def client(c):
+    with tidegate.connect(c.address()) as client:
+        yield client
+
+
+@pytest.fixture
+def t(c):
+    return new_table(c)
+
+
+def test_load_check_and_read_the_past(client):
+    first, more = pa.table({"id": [1], "price": [2.5]}), pa.table({"id": [2], "price": [4.0]})
+    assert client.load("shop.orders", first, create=True, key="id", label="monday").version == 1
+    with client.transaction("shop") as txn:
+        txn.load("orders", more)
+        txn.precommit()
+        assert txn.read("orders", order="key") == pa.concat_tables([first, more])
+        assert txn.scan("orders", where="id = 2").read_all() == more
+        assert txn.sql("SELECT sum(price) AS s FROM orders").to_pylist() == [{"s": 6.5}]
+        assert txn.diff("orders").select(["_op", "id"]).to_pylist() == [{"_op": "insert", "id": 2}]
+        assert len(client.read("shop.orders", label=txn.label)) == 2
+        assert client.read("shop.orders") == first
+    assert (txn.state, txn.versions) == ("committed", {"orders": 2})
+    old = client.read("shop.orders", version=1)
+    assert old == first and old.schema.metadata[b"tidegate.version"] == b"1"
+    as_of = int(old.schema.metadata[b"tidegate.as_of"])
+    time = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC) + datetime.timedelta(0, 0, as_of)
+    assert client.read("shop.orders", as_of=time, columns=["price"]) == first.select(["price"])
+
+
+@pytest.mark.parametrize(
+    "build",
+    [
+        lambda: frame(1, 2, 3),
+        lambda: frame(1, 2, 3).to_batches()[0],
+        lambda: {"k": [1, 2, 3]},
+        lambda: [frame(1), frame(), frame(2, 3)],
+        lambda: reader(frame(1), frame(2, 3)),
+        lambda: (
+            pa.table({"k": pa.array([k], kind)}) for k, kind in enumerate(("i1", "i4", "f8"), 1)
+        ),
+        lambda: (pa.table({"k": pa.array([k]).dictionary_encode()}) for k in (1, 2, 3)),
+        lambda: lambda: reader(frame(1, 2, 3)),
+    ],
+)
+def test_kinds_of_input(client, t, build):
+    assert client.load(t, build()).rows == 3
+    assert keys(client, t) == [1, 2, 3]
+
+
+@pytest.mark.parametrize("data", ["orders.csv", b"1\n", [{"k": 1}], [1], None])
+def test_other_input_is_refused(client, data):
+    with pytest.raises(TypeError, match="could not load"):
+        client.load("d.t", data)
+
+
+def test_large_batches_are_split_without_repeating_their_views(client, t):
+    rows = 40_000
+    data = pa.table({"k": range(rows), "s": pa.array(["x" * 100] * rows, pa.string_view())})
+    assert client.load(t, data).response["LoadBytes"] < 1.1 * data.nbytes
+    assert client.scan(t, order="key").read_all() == data.cast(client.scan(t, limit=1).schema)
+
+
+def test_label(client, t):
+    label = t.replace(".", "-")
+    first, again = (client.load(t, reader(frame(1, 2)), label=label) for _ in range(2))
+    assert (first.repeated, again.repeated, again.rows, again.version) == (False, True, 2, 1)
+    for grown in frame(1, 2, 3), reader(frame(1, 2, 3)):
+        with pytest.raises(tidegate.RequestError, match="stored 2 rows .* this input has 3"):
+            client.load(t, grown, label=label)
+    client.sql(f"REVERT TABLE {t} VERSION 1")
+    with pytest.raises(tidegate.RequestError, match="^label .* was reverted"):
+        client.load(t, frame(1, 2), label=label)
+    assert keys(client, t) == []
+
+
+def test_loads_are_exact_unless_allowed_otherwise(c, client):
+    t = new_table(c, "k INT, d DECIMAL(9,2)")
+    rounded, unknown = {"k": [1], "d": [0.1 + 0.2]}, {"k": [2], "d": [1], "coupon": ["x"]}
+    with pytest.raises(tidegate.RequestError, match="0.30000000000000004"):
+        client.load(t, rounded)
+    with pytest.raises(tidegate.RequestError, match="coupon"):
+        client.load(t, unknown, exact="allow_rounding")
+    client.load(t, rounded, exact="allow_rounding")
+    client.load(t, unknown, exact=False)
+    assert client.read(t, order="key")["d"].to_pylist() == [Decimal("0.30"), 1]
+
+
+def test_options(client, t):
+    client.load(t, frame(1))
+    client.load(t, frame(2), overwrite=True, if_version=1)
+    with pytest.raises(tidegate.ConflictError):
+        client.load(t, frame(3), if_version=1)
+    with pytest.raises(tidegate.RequestError, match="'overwite' is unknown"):
+        client.load(t, frame(3), overwite=True)
+    with pytest.raises(TypeError, match="two_phase_commit"):
+        client.load(t, frame(3), two_phase_commit=True)
+    with pytest.raises(tidegate.RequestError, match=r"unique key is not \(k\)"):
+        client.load(t, frame(3), create=True, key="k")
+    assert keys(client, t) == [2]
+
+
+def test_refusal_of_an_endless_stream(client, t):
+    """The response arrives while the body is being sent."""
+    bad = pa.table({"k": ["x" * 1000] * 1000})
+    with pytest.raises(tidegate.RequestError, match="xxx"):
+        client.load(t, itertools.repeat(bad))
+
+
+def test_used_stream_empties_no_table(client, t):
+    stream, generator = reader(frame(1)), (frame(k) for k in [2])
+    client.load(t, stream)
+    client.load(t, generator)
+    for used in stream, generator, iter([]):
+        with pytest.raises(tidegate.InputConsumedError):
+            client.load(t, used, overwrite=True)
+    assert keys(client, t) == [1, 2]
+    client.load(t, reader(), overwrite=True)
+    assert keys(client, t) == []
+
+
+@pytest.mark.parametrize("kind", [BrokenPipeError, KeyboardInterrupt, ValueError])
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_exception_in_a_stream_commits_nothing(c, client, t, kind, in_transaction):
+    label = t.replace(".", "-")
+
+    def frames():
+        yield frame(*range(1000), width=3000)
+        c.wait_load_state(label, "PREPARE")
+        raise kind("of the source")
+
+    with pytest.raises(kind, match="of the source"):
+        if in_transaction:
+            with client.transaction("d", label=label) as txn:
+                txn.load(t, frames())
+        else:
+            client.load(t, frames(), label=label)
+    assert c.wait_load_state(label, "ABORTED", "VISIBLE") == "ABORTED"
+    assert keys(client, t) == []
+
+
+def test_transaction_ends(c, client, t):
+    with pytest.raises(AssertionError), client.transaction("d") as checked:
+        checked.load(t, frame(1))
+        checked.precommit()
+        raise AssertionError
+    with client.transaction("d") as aborted:
+        aborted.load(t, frame(2))
+        with pytest.raises(tidegate.Error, match=r"call precommit\(\) first"):
+            aborted.read(t)
+        aborted.abort()
+    with pytest.raises(tidegate.Error, match="aborted after an error"):
+        with client.transaction("d") as ignored:
+            ignored.load(t, frame(3))
+            with pytest.raises(tidegate.RequestError):
+                ignored.load("missing", frame(3))
+    assert {c.load_state(txn.label) for txn in (checked, aborted, ignored)} == {"ABORTED"}
+    with client.transaction("d", label="once") as txn:
+        txn.load(t, frame(4))
+        txn.load("made", frame(4), create=True)
+    assert txn.versions == {t.removeprefix("d."): 1, "made": 1}
+    with pytest.raises(tidegate.AlreadyCommittedError):
+        client.transaction("d", label="once")
+    assert keys(client, t) == [4]
+
+
+def test_if_unchanged(c, client, t):
+    other = new_table(c)
+    with pytest.raises(tidegate.ConflictError), client.transaction("d", if_unchanged=True) as txn:
+        txn.load(t, frame(1))
+        txn.load(other, frame(1))
+        txn.precommit()
+        client.load(other, frame(2))
+    assert c.load_state(txn.label) == "ABORTED"
+    with client.transaction("d", if_unchanged=True) as txn:
+        txn.load(t, frame(3))
+        client.load(t, frame(4))  # before the precommit, so a check would see it
+    assert keys(client, t) == [3, 4]
+
+
+def test_sql(c, client):
+    t = new_table(
+        c, "k INT, d DECIMAL(38,20), t DATETIME(6), f DOUBLE, b VARBINARY(4), a ARRAY<INT>"
+    )
+    row = dict(k=1, d=Decimal("123456789.00000000000000000001"), f=-math.inf, b=b"\0\xff")
+    row |= dict(t=datetime.datetime(2026, 1, 2, 3, 4, 5, 6), a=[1])
+    client.load(t, pa.Table.from_pylist([row]))
+    written = client.sql(f"INSERT INTO {t.removeprefix('d.')} (k, b) VALUES (2, '')", db="d")
+    assert written.to_pylist() == [{"affected_rows": 1, "changed_values": 0, "version": 2}]
+    assert client.sql(f"SELECT *, k = 1 AS one FROM {t} ORDER BY k").to_pylist() == [
+        {**row, "a": "[1]", "one": True},
+        {**dict.fromkeys(row), "k": 2, "b": b"", "one": False},
+    ]
+    assert client.sql(f"SELECT k FROM {t} WHERE k < 0").schema == pa.schema({"k": pa.int32()})
+    with pytest.raises(tidegate.RequestError, match="^table not found") as error:
+        client.sql("SELECT * FROM d.missing")
+    assert error.value.cause == "UNKNOWN_TABLE"
+
+
+def test_changes(client, t):
+    def changed(pages):
+        return sorted(k for page in pages for k in page.rows["k"].to_pylist())
+
+    client.load(t, frame(1, 2, 3))
+    client.load(t, frame(4))
+    pages = list(client.changes(t, limit=2))
+    assert len(pages) > 1 and changed(pages) == [1, 2, 3, 4]
+    assert changed([pages[0], *client.changes(t, token=pages[0].token)]) == [1, 2, 3, 4]
+    assert changed(client.changes(t, mode="net", until=1, limit=2)) == [1, 2, 3]
+    feed = client.changes(t, after=1, mode="cdc", follow=True)
+    assert changed([next(feed)]) == [4]
+    client.load(t, frame(5))
+    assert changed([next(feed)]) == [5]
+
+
+def test_producer_resumes_and_is_fenced(client):
+    first = client.producer("d.events", "events")
+    assert first.position is None
+    assert first.load(frame(1), {"offset": 1}, create=True).version == 1
+    second = client.producer("d.events", "events")
+    assert second.position == {"offset": 1}
+    with pytest.raises(tidegate.FencedError):
+        first.load(frame(2), {"offset": 2})
+
+    def overtaken():
+        client.producer("d.events", "events")
+        return frame(2)
+
+    with pytest.raises(tidegate.FencedError):
+        second.load(overtaken, {"offset": 2})
+    assert keys(client, "d.events") == [1]
+    client.sql("DROP TABLE d._producer_events")
+    anew = client.producer("d.events", "events")
+    assert anew.position is None
+    anew.load(frame(3), 3)
+    assert (anew.position, keys(client, "d.events")) == (3, [1, 3])
+
+
+@pytest.mark.parametrize(
+    "statements",
+    [
+        ["RESTORE TABLE {t} TO VERSION AS OF 1"],
+        ["REVERT TABLE {t} VERSION 1"],
+        ["DROP TABLE {t}", "CREATE TABLE {t} (k BIGINT, s STRING)"],
+        ["RESTORE TABLE d._producer_{name} TO VERSION AS OF 2"],
+        ["RESTORE TABLE d._producer_{name} TO VERSION AS OF 0"],
+    ],
+)
+def test_producer_notices_undone_rows(client, t, statements):
+    name = t.removeprefix("d.")
+    running = client.producer(t, name)
+    for k in 1, 2:
+        running.load(frame(k), k)
+    for statement in statements:
+        client.sql(statement.format(t=t, name=name))
+    before = keys(client, t)
+    with pytest.raises((tidegate.StalePositionError, tidegate.FencedError)):
+        running.load(frame(3), 3)
+    restarted = client.producer(t, name)
+    with pytest.raises(tidegate.StalePositionError, match=r"reset\(\)"):
+        restarted.position
+    with pytest.raises(tidegate.StalePositionError):
+        restarted.load(frame(3), 3)
+    restarted.reset(7)
+    assert client.producer(t, name).position == 7
+    assert keys(client, t) == before
+
+
+def test_progress_bar(client, t, monkeypatch):
+    monkeypatch.setattr("tidegate._progress.DELAY_S", 0)
+    monkeypatch.setattr(sys, "stderr", io.StringIO())
+    client.load(t, frame(1, 2))
+    assert sys.stderr.getvalue() == ""
+    sys.stderr.isatty = lambda: True
+    client.load(t, frame(1, 2))
+    _, bar, _, erased, _ = sys.stderr.getvalue().split("\r")
+    assert bar == f"{t}  [{'#' * 20}] 100%  2 rows, 0 MiB" and erased == " " * len(bar)
+
+
+def test_environment_is_only_for_its_own_cluster(c, monkeypatch):
+    c.sql("CREATE USER ann IDENTIFIED BY 'pä:ss'")
+    for name, value in dict(URL=c.address(), USER="ann", PASSWORD="pä:ss").items():
+        monkeypatch.setitem(os.environ, f"TIDEGATE_{name}", value)
+    for address, user in (None, "ann"), (c.address(), "root"):
+        assert user in tidegate.connect(address).sql("SELECT current_user()")[0][0].as_py()
+    with pytest.raises(tidegate.RequestError) as error:
+        tidegate.connect(password="wrong").load("d.t", frame(1))
+    assert error.value.status == 401
+
+
+def test_addresses():
+    assert tidegate.connect("a, [::1]:9").addresses == ["http://a:8030", "http://[::1]:9"]
+    assert tidegate.connect(["https://a/", "b:1"]).addresses == ["https://a", "https://b:1"]
+    for wrong in "", "a,", "ann:secret@a", "ftp://a", "a/b", "https://a,http://b", []:
+        with pytest.raises(ValueError) as error:
+            tidegate.connect(wrong)
+        assert "secret" not in str(error.value)
+
+
+def test_tls(c, cluster):
+    secure = cluster(tls=True)
+    with tidegate.connect(secure.address(), ca_file=secure.certs / "ca.crt") as client:
+        client.load("d.t", frame(1), create=True)
+        assert keys(client, "d.t") == [1]
+    for address in f"https://{secure.address()}", f"https://{c.address()}", secure.address():
+        with pytest.raises(tidegate.RequestError, match="TLS"):
+            tidegate.connect(address).load("d.t", frame(2))

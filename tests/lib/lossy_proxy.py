@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A TCP proxy that breaks the connection of a chosen HTTP request at a chosen point.
+
+    proxy.lose_response(b"txn_operation: commit")
+
+Each fault applies once, to the next request whose header contains the text."""
+
+import contextlib
+import re
+import select
+import socket
+import socketserver
+import threading
+
+import tide
+
+REQUEST_LINE = re.compile(rb"(GET|PUT|POST) /\S* HTTP/1\.1\r\n")
+
+
+class LossyProxy(socketserver.ThreadingTCPServer):
+    daemon_threads = True
+
+    def __init__(self, upstream):
+        super().__init__(("127.0.0.1", 0), Relay)
+        self.upstream = tide.split_address(upstream)
+        self.address = f"127.0.0.1:{self.server_address[1]}"
+        self.faults = []  # (text, bytes of the request to pass, edit of the response)
+        self.requests = []  # their headers
+        self.is_down = False  # closes each connection at its next request
+        threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
+
+    def close(self):
+        self.shutdown()
+        self.server_close()
+
+    def lose_request(self, text, after=0):
+        """Passes on about `after` bytes of the request."""
+        self.faults.append((text, after, None))
+
+    def edit_response(self, text, edit):
+        """Sends edit(the first bytes of the response) in place of the response."""
+        self.faults.append((text, None, edit))
+
+    def lose_response(self, text, stays_down=False):
+        def lose(_):
+            self.is_down = stays_down
+            return b""
+
+        self.edit_response(text, lose)
+
+    def take_fault(self, header):
+        self.requests.append(header)
+        if self.is_down:
+            return 0, None
+        for fault in self.faults:
+            if fault[0] in header:
+                self.faults.remove(fault)
+                return fault[1:]
+        return None, None
+
+
+class Relay(socketserver.BaseRequestHandler):
+    def handle(self):
+        with contextlib.suppress(OSError), socket.create_connection(self.server.upstream) as server:
+            for sock in self.request, server:
+                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self.relay(self.request, server)
+
+    def relay(self, client, server):
+        allowed = edit = None
+        while True:
+            source = select.select([server, client], [], [])[0][0]
+            if not (data := source.recv(1 << 20)):
+                return
+            if source is server:
+                client.sendall(edit(data) if edit else data)
+                if edit:
+                    return
+                continue
+            if REQUEST_LINE.match(data):
+                allowed, edit = self.server.take_fault(data.partition(b"\r\n\r\n")[0])
+            if allowed is not None and (allowed := allowed - len(data)) < 0:
+                return
+            server.sendall(data)
