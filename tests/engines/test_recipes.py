@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs docs/guide/clients.md, and exchanges Arrow streams with pandas, Polars and DuckDB."""
+"""Runs the recipes of the guide, and exchanges Arrow streams with pandas, Polars and DuckDB."""
 
 import contextlib
 import datetime
@@ -16,6 +16,7 @@ import pyarrow as pa
 import pytest
 
 import tide
+import tidegate
 from arrow_streams import ARROW, interrupted_read, stream
 from doc_commands import relocate
 
@@ -23,10 +24,11 @@ RECIPE = re.compile(r"^```(sh|python|js)\n(.*?)^```\n(?:\n```text\n(.*?)^```)?",
 INTERPRETERS = {"sh": ["bash", "-ec"], "js": ["node", "--input-type=module", "-e"]}
 
 
-def test_documented_recipes(cluster):
+@pytest.mark.parametrize("page", ["clients.md", "python.md"])
+def test_documented_recipes(cluster, page):
     c = cluster(start=False)
-    recipes = RECIPE.findall((tide.SOURCE / "docs/guide/clients.md").read_text())
-    assert {language for language, _, _ in recipes} == {"sh", "python", "js"}
+    recipes = RECIPE.findall((tide.SOURCE / "docs/guide" / page).read_text())
+    assert len(recipes) > 3
     env = {**os.environ, "PATH": f"{tide.BIN}:{os.environ['PATH']}"}
     names = {}
     for language, code, expected in recipes:
@@ -68,6 +70,30 @@ def test_what_each_library_sends(cluster):
         assert duckdb.from_arrow(pa.ipc.open_stream(stored)).fetchall() == [
             tuple(row.values()) for row in rows
         ]
+
+
+def test_the_package_takes_each_library(cluster):
+    client = tidegate.connect(cluster().address())
+    time = datetime.datetime(2026, 1, 2, 3, 4, 5, 6)
+    first = dict(k=1, s="longer than a view", f=0.1 + 0.2, t=time, a=["x", None], r={"x": "y"})
+    rows = [{**first, "k": k} for k in range(20_000)] + [{**dict.fromkeys(first), "k": 20_000}]
+    pandas, polars = pd.DataFrame(rows), pl.DataFrame(rows)
+    inputs = [
+        pandas.astype({"s": "category"}).sample(frac=1),  # its index has no name
+        pandas.set_index("k"),
+        pandas.set_index("k", drop=False),
+        (pandas[start : start + 10_000] for start in range(0, len(rows), 10_000)),
+        polars,
+        polars.cast({"s": pl.Categorical}),
+        polars.lazy().collect_batches(chunk_size=7000),
+        duckdb.from_arrow(pa.Table.from_pylist(rows)),
+    ]
+    for i, data in enumerate(inputs):
+        result = client.load(f"d.t{i}", data, create=True, key="k")
+        assert client.read(f"d.t{i}", order="key").to_pylist() == rows, i
+        assert result.response["LoadBytes"] < 150 * len(rows), i
+    scanned = client.scan("d.t0")
+    assert duckdb.from_arrow(scanned).count("*").fetchall() == [(len(rows),)]
 
 
 def test_an_interrupted_read_fails_in_each_library(cluster):

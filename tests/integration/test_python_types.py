@@ -115,8 +115,9 @@ def create_with_both(c, data, key=None):
 
 def test_types(c):
     columns = {f"c{i}": pa.array([value], kind) for i, (kind, value, _) in enumerate(TYPES)}
-    definition = create_with_both(c, pa.table({"k": [1], **columns}))
-    found = re.findall(r"^ +`c\d+` (.*?)(?: NULL)?,?$", definition, re.M)
+    with pytest.warns(UserWarning, match="lose their zone"):
+        definition = create_with_both(c, pa.table({"k": [1], **columns}))
+    found = re.findall(r"^ +`c\d+` (.*?)(?: NULL)?(?: MYSQL)?,?$", definition, re.M)
     assert [(kind, name) for (kind, _, _), name in zip(TYPES, found, strict=True)] == [
         (kind, name) for kind, _, name in TYPES
     ]

@@ -17,7 +17,7 @@ import pyarrow as pa
 
 from .errors import InputConsumedError
 
-CHUNK_BYTES = 1 << 20
+CHUNK_BYTES = 256 << 10  # malloc would map larger buffers afresh each time, which doubles the cost
 KEPT_BYTES_MAX = 64 << 20  # of the copy from which a stream or a transaction is repeated
 
 

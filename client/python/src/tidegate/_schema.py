@@ -5,6 +5,7 @@ A new table is the one that `tidegate load --create` makes of the same Arrow str
 cases in tests/integration/test_python_types.py checks both.
 """
 
+import warnings
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
@@ -19,6 +20,8 @@ KEY_TYPES = {"STRING": "VARCHAR(65533)", VARBINARY: "VARBINARY(65533)"}
 NO_SORT_KEYS = ("FLOAT", "DOUBLE", "STRING", "VARBINARY", "ARRAY", "MAP", "STRUCT")
 # `tidegate load` refuses a CSV file without a header for a table that has this comment.
 REORDERED = "Created by tidegate load, which moved the key to the front"
+# A zone with daylight saving time could not store every instant.
+IN_UTC = "'row_ttl.seconds' = '0', 'row_ttl.time_zone' = 'UTC'"
 RESULT_TYPES = {
     "BOOLEAN": pa.bool_(),
     "TINYINT": pa.int8(),
@@ -76,7 +79,21 @@ def create_statement(name: TableName, schema: pa.Schema, key: Sequence[str]) -> 
         + f" {'UNIQUE' if key else 'DUPLICATE'} KEY({', '.join(names[i] for i in keys)})"
         + ("" if order == sorted(order) else f" COMMENT '{REORDERED}'")
         + ("" if key else " DISTRIBUTED BY RANDOM")
+        + (f" PROPERTIES ({IN_UTC})" if any(map(_has_instants, schema.types)) else "")
     )
+
+
+def _has_instants(kind: pa.DataType) -> bool:
+    kind = _stored_as(kind)
+    if types.is_timestamp(kind):
+        return kind.tz is not None
+    return any(_has_instants(kind.field(i).type) for i in range(kind.num_fields))
+
+
+def _stored_as(kind: pa.DataType) -> pa.DataType:
+    if isinstance(kind, pa.BaseExtensionType):
+        return _stored_as(kind.storage_type)
+    return _stored_as(kind.value_type) if types.is_dictionary(kind) else kind
 
 
 def _find_column(schema: pa.Schema, column: str) -> int:
@@ -90,10 +107,7 @@ def _column_type(kind: pa.DataType, column: str, is_element: bool = False) -> st
     def element(child: pa.DataType) -> str:
         return _column_type(child, column, is_element=True)
 
-    if isinstance(kind, pa.BaseExtensionType):
-        return _column_type(kind.storage_type, column, is_element)
-    if types.is_dictionary(kind):
-        return _column_type(kind.value_type, column, is_element)
+    kind = _stored_as(kind)
     if types.is_boolean(kind):
         return "BOOLEAN"
     if types.is_integer(kind):
@@ -108,7 +122,13 @@ def _column_type(kind: pa.DataType, column: str, is_element: bool = False) -> st
     if types.is_date(kind):
         return "DATE"
     if types.is_timestamp(kind):
-        return f"{'TIMESTAMP' if kind.tz else 'DATETIME'}({FRACTION_DIGITS[kind.unit]})"
+        digits = FRACTION_DIGITS[kind.unit]
+        if kind.tz and is_element:
+            warnings.warn(
+                f"the timestamps within column {column!r} lose their zone, because nested types "
+                "have no TIMESTAMP; they are stored and read as local times of UTC"
+            )
+        return f"TIMESTAMP({digits})" if kind.tz and not is_element else f"DATETIME({digits})"
     if types.is_map(kind):
         return f"MAP<{element(kind.key_type)},{element(kind.item_type)}>"
     if types.is_list(kind) or types.is_large_list(kind) or types.is_fixed_size_list(kind):

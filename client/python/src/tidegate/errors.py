@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The exceptions of the package. Only after OutcomeUnknownError may a failed write have committed."""
+"""The exceptions of the package. A failed write may have committed only after OutcomeUnknownError."""
 
 
 class Error(Exception):
