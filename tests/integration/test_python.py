@@ -176,6 +176,8 @@ def test_transaction_ends(c, client, t):
         aborted.load(t, frame(2))
         with pytest.raises(tidegate.Error, match=r"call precommit\(\) first"):
             aborted.read(t)
+        with pytest.raises(ValueError, match="is in database d"):
+            aborted.read("other.t")
         aborted.abort()
     with pytest.raises(tidegate.Error, match="aborted after an error"):
         with client.transaction("d") as ignored:

@@ -87,9 +87,7 @@ class Producer:
             self._check_not_undone(self._positions)
         _, as_of = self._read_position()
         with self._begin() as txn:
-            result = txn.load(
-                self._table.table, data, create=create and not self._record, **options
-            )
+            result = txn.load(str(self._table), data, create=create and not self._record, **options)
             self._commit(txn, position, self._check_table(), as_of)
         return dataclasses.replace(result, version=txn.versions.get(self._table.table))
 
@@ -108,7 +106,7 @@ class Producer:
         )
         try:
             # A time, because a version is ambiguous once the table has been dropped and made again.
-            txn.load(self._positions.table, _row("position", record), if_version=as_of)
+            txn.load(str(self._positions), _row("position", record), if_version=as_of)
             txn.commit()
         except ConflictError as error:
             raise self._fenced() from error

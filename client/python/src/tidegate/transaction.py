@@ -154,21 +154,22 @@ class Transaction:
         self._has_failed = False
 
     def _name(self, table: str) -> TableName:
-        return TableName(self.db, table.removeprefix(f"{self.db}."))
+        name = TableName.parse(table) if "." in table else TableName(self.db, table)
+        if name.db != self.db:
+            raise ValueError(f"could not use {table}: the transaction is in database {self.db}")
+        return name
 
     def _require(self, action: str, *states: State) -> None:
         if self.state not in states:
+            state = "aborted after an error" if self._has_failed else self.state
             hint = "; call precommit() first" if self.state == "open" else ""
-            reason = " after an error" if self._has_failed else ""
-            raise Error(
-                f"could not {action}: transaction {self.label!r} is {self.state}{reason}{hint}"
-            )
+            raise Error(f"could not {action}: transaction {self.label!r} is {state}{hint}")
 
     def _own_rows(self, options: dict[str, Any]) -> dict[str, Any]:
         self._require("read", "precommitted")
         return {**options, "txn_id": self.id}
 
-    # Each of the following four makes one attempt, and raises Transient if it should be repeated.
+    # Each of the next five makes one attempt, and raises Transient if it should be repeated.
 
     def _begin(self) -> None:
         try:
@@ -219,6 +220,7 @@ class Transaction:
         return response
 
     def _advance(self, operation: str, **headers: str) -> dict[str, Any]:
+        """Precommits or commits, but never a transaction that lacks one of the loads."""
         self._send_loads()
         response, error = self._request(operation, txn_id=str(self.id), **headers)
         if error is None or _reported_state(error) in ("committed", "visible"):
