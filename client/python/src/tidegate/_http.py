@@ -5,6 +5,7 @@ Only the addresses that the user gave are contacted: redirects are not followed,
 are ignored. No others are needed, because a coordinator relays loads and reads.
 """
 
+import base64
 import contextlib
 import json
 import logging
@@ -101,9 +102,8 @@ class Transport:
         self.retry_for = retry_for
         uses_tls = self.urls[0].startswith("https:")
         self._tls = ssl.create_default_context(cafile=ca_file) if uses_tls else None
-        self._headers = urllib3.make_headers(
-            basic_auth=f"{user}:{password}", basic_auth_encoding="utf-8"
-        )
+        login = base64.b64encode(f"{user}:{password}".encode()).decode()
+        self._headers = {"Authorization": f"Basic {login}"}
         self._current = random.randrange(len(self.urls))
         self._open_pools()
 
