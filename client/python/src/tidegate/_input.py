@@ -214,10 +214,11 @@ def _slices(batch: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
         yield batch
         return
     plain = pa.schema(map(_without_views, batch.schema), batch.schema.metadata)
+    if plain != batch.schema:
+        batch = batch.cast(plain)
     rows = max(1, len(batch) * CHUNK_BYTES // max(1, batch.nbytes))
     for start in range(0, len(batch), rows):
-        piece = batch.slice(start, rows)
-        yield piece if plain == batch.schema else piece.cast(plain)
+        yield batch.slice(start, rows)
 
 
 def _without_views(field: pa.Field) -> pa.Field:
@@ -227,6 +228,9 @@ def _without_views(field: pa.Field) -> pa.Field:
         kind = pa.large_string()
     elif pa.types.is_binary_view(kind):
         kind = pa.large_binary()
+    elif pa.types.is_dictionary(kind):
+        values = _without_views(field.with_type(kind.value_type)).type
+        kind = pa.dictionary(kind.index_type, values, kind.ordered)
     elif pa.types.is_list(kind):
         kind = pa.list_(_without_views(kind.value_field))
     elif pa.types.is_large_list(kind):
