@@ -85,7 +85,7 @@ def test_other_input_is_refused(client, data):
 def test_large_batches_are_split_without_repeating_their_views(client, t):
     rows = 40_000
     data = pa.table({"k": range(rows), "s": pa.array(["x" * 100] * rows, pa.string_view())})
-    assert client.load(t, data).response["LoadBytes"] < 1.1 * data.nbytes
+    assert client.load(t, data).response["LoadBytes"] < 125 * rows
     assert client.scan(t, order="key").read_all() == data.cast(client.scan(t, limit=1).schema)
 
 
