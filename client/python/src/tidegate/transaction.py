@@ -116,7 +116,10 @@ class Transaction:
     def diff(self, table: str, **options: Any) -> pa.Table:
         """Returns the rows that the precommitted transaction would insert, update or delete."""
         parameters = self._own_rows({"mode": "net", **options})
-        return _read.fetch(self._http, self._name(table), "_changes", parameters)[0]
+        rows, headers = _read.fetch(self._http, self._name(table), "_changes", parameters)
+        if "X-Tidegate-More" in headers and options.get("limit") is None:
+            raise RequestError(f"the difference of {table} is too large; narrow it with where")
+        return rows
 
     def sql(self, query: str, **options: Any) -> pa.Table:
         """Runs a SELECT on the tables as they would be if the precommitted transaction committed now."""
