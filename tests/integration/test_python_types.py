@@ -58,15 +58,15 @@ TYPES = [
     (pa.dictionary(pa.int8(), pa.string()), "a", "text"),
     (pa.dictionary(pa.int8(), pa.int32()), 7, "int"),
     (pa.list_(pa.uint8()), [255], "array<smallint>"),
-    (pa.list_(pa.null()), [], "array<text>"),
-    (pa.large_list(pa.binary()), [b"a"], "array<text>"),
+    (pa.list_(pa.null()), [], "array<string>"),
+    (pa.large_list(pa.binary()), [b"a"], "array<string>"),
     (pa.list_(pa.float32(), 2), [0.5, 1], "array<float>"),
     (pa.list_(pa.timestamp("ms", "UTC")), [INSTANT], "array<datetime(3)>"),
-    (pa.map_(pa.string(), pa.int64()), [("a", 1)], "map<text,bigint>"),
+    (pa.map_(pa.string(), pa.int64()), [("a", 1)], "map<string,bigint>"),
     (
         pa.struct({"a b": pa.list_(pa.date32()), "c": pa.struct({"d": pa.bool_()})}),
         {"a b": [], "c": {"d": True}},
-        "struct<`a b`:array<date>,c:struct<d:boolean>>",
+        "struct<`a b`:array<date>,`c`:struct<`d`:boolean>>",
     ),
 ]
 REFUSED_TYPES = [

@@ -204,9 +204,10 @@ class Client:
     def sql(self, statement: str, *, db: str | None = None, **options: Any) -> pa.Table:
         """Runs one statement, which commits by itself, and returns its rows.
 
-        Nested values are returned as JSON text. A statement without rows returns one row with
-        affected_rows, changed_values and version. If the response to a statement that writes is
-        lost, the call raises OutcomeUnknownError instead of repeating the statement.
+        Nested values are returned as JSON text, and a TIMESTAMP as a local time without a zone;
+        `read` keeps both types. A statement without rows returns one row with affected_rows,
+        changed_values and version. If the response to a statement that writes is lost, the call
+        raises OutcomeUnknownError instead of repeating the statement.
 
         Args:
             statement: The SQL text.
