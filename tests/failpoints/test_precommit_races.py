@@ -13,6 +13,8 @@ import pytest
 from test_drop import assert_no_alarm, wait_dropped
 from tide import request, wait_until
 
+pytestmark = pytest.mark.long
+
 GONE = "no longer has the precommitted rows"
 
 
@@ -54,7 +56,7 @@ def find_holder(c):
 
 
 def compact(c):
-    response = request(c.address(), "POST", "/api/d/t/_compact?wait_ms=60000").json()
+    response = request(c.address(), "POST", "/api/d/t/_compact?wait_ms=20000").json()
     assert response["data"]["state"] == "COMPLETED", response
 
 
@@ -103,7 +105,6 @@ def test_other_loads_are_compacted_during_the_read(cluster, base):
     assert rows_in(read.result()) == committed | rows
 
 
-@pytest.mark.long
 def test_rows_move_during_the_read(cluster):
     c = start(cluster, 2)
     c.load_ok("t", "1\told\n")
@@ -121,7 +122,6 @@ def test_rows_move_during_the_read(cluster):
     assert_no_alarm(c)
 
 
-@pytest.mark.long
 def test_replica_that_lacks_the_rows_is_not_asked(cluster):
     c = start(cluster, 3, ["clone_bytes_per_s=1k"], replicas=3)
     late = c.participants[2]
@@ -129,8 +129,8 @@ def test_replica_that_lacks_the_rows_is_not_asked(cluster):
     rows = rows_of(range(2000))
     txn = c.precommit("t", body_of(rows), node=c.participants[0].http)
     late.start(wait=False)  # it is not ready until it has copied the rows
-    c.wait_online(3)
-    assert wait_until("it reads", lambda: rows_in(scan(late, txn))) == rows
+    wait_until("it serves reads", lambda: late.get("/api/d/t/_scan").status == 200)
+    assert rows_in(scan(late, txn)) == rows
     assert "replica_failed" not in late.log()
 
 

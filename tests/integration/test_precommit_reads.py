@@ -129,6 +129,7 @@ def test_loads(c, kind):
     assert_reads_as_committed(c, table, txn, label)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["duplicate", "sequence", "aggregate"])
 @pytest.mark.parametrize("partitions", [None, "p1,p2", "*"])
 def test_overwrites(c, kind, partitions):
@@ -144,6 +145,7 @@ def test_overwrite_without_rows(c):
     assert_reads_as_committed(c, table, *precommit(c, (table, "", {"overwrite": "true"})))
 
 
+@pytest.mark.long
 def test_bulk_load_into_a_new_table(c):
     c.create_table("bulk", "k INT, v INT", buckets=2, replicas=1)
     expected = []
@@ -156,6 +158,7 @@ def test_bulk_load_into_a_new_table(c):
         c.commit(txn)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["duplicate", "merge_on_write"])
 def test_columns_that_changed_after_the_load(c, kind):
     table = create(c, kind)

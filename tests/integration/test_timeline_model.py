@@ -187,6 +187,18 @@ class Model:
             query.pop("after", None)
             query["token"] = response.headers["x-tidegate-token"]
 
+    def select(self, statement):
+        """Repeats the statement while the cluster is unavailable."""
+
+        def attempt():
+            address, body = self.address(self.c.coordinators), json.dumps({"stmt": statement})
+            response = tide.request(address, "POST", "/api/query/default_cluster", body)
+            return response.status != 503 and response.json()
+
+        result = tide.wait_until(f"{statement} is available", attempt)
+        assert result["code"] == 0, result
+        return result["data"]["data"]
+
     def as_of(self):
         """For conditions, which refuse a version number that a swapped table had too."""
         return self.call("_scan", limit=1).headers["x-tidegate-as-of"]
@@ -287,8 +299,7 @@ class Model:
             f"(SELECT count(*) FROM d.{table} FOR TRANSACTION '{load.label}')"
             for table in ("t", "receipts")
         )
-        found = tide.wait_until("the SELECT succeeds", lambda: self.c.sql(f"SELECT {counts}"))
-        assert found["data"] == [[len(rows), latest.receipts + load.receipts]], load
+        assert self.select(f"SELECT {counts}") == [[len(rows), latest.receipts + load.receipts]]
         return True
 
     def check_timeline(self):
