@@ -93,6 +93,8 @@ static void add_point(const struct state *state, const struct msg_read_point_rep
                     point->tablet_count * sizeof *point->tablets +
                     state->participants.count * sizeof *point->nodes +
                     point->version_count * sizeof *point->versions;
+    for (uint32_t i = 0; point->txn != 0 && i < point->tablet_count; i++)
+        found->bytes += point->tablets[i].precommit.rowset_count * sizeof(struct publish_rowset);
     if (point->version <= table_published(table))
         return;
     uint64_t us = table_version_time(table, table_published(table) + 1);
