@@ -426,8 +426,8 @@ class History(Model):
     def overwrite(self):
         self.load(overwrite=True)
 
-    def begin(self):
-        load, body, headers = self.make_load(overwrite=self.random.random() < 0.1)
+    def begin(self, overwrite=False):
+        load, body, headers = self.make_load(overwrite or self.random.random() < 0.1)
         join = {"two_phase_commit": "true", "txn_id": self.control("begin", load.label)["txn_id"]}
         del headers["label"]
         for table, *request in ("t", body, headers | join), ("receipts", "1", join):
@@ -439,6 +439,10 @@ class History(Model):
         load = load or self.begin()
         assert self.control("precommit", load.label)["status"] == "Success"
         self.pending.append(load)
+
+    def precommit_overwrite(self):
+        self.precommit(self.begin(overwrite=True))
+        self.check_precommitted(self.pending[-1])
 
     def commit(self):
         if not self.pending:
@@ -706,6 +710,7 @@ class History(Model):
         actions += [self.overwrite, self.abort, self.restore, self.restore_and_undo, self.save]
         actions += [self.clean, self.compact, self.cluster, self.index, self.rebucket]
         actions += [self.update, self.delete, self.swap, self.rename, self.drop_and_recover]
+        actions += [self.precommit_overwrite]
         failures = [self.kill_minority, self.random.choice([self.kill_all, self.wipe])]
         actions += failures[: tide.scale(1, 2, 2)]
         for action in [self.load, *self.random.sample(actions, len(actions))]:
