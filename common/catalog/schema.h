@@ -101,6 +101,8 @@ struct schema_column {
     bool is_normalized;    /* see declared_type_normalize; older columns hold any spelling */
     bool has_zero_default; /* DEFAULT '0000-00-00', which no row can get; with DEFAULT_NONE */
     bool is_unique;        /* declared UNIQUE, without an index that records it; not enforced */
+    /* Since feature level 4. */
+    bool is_reshaped; /* stored values may have another `tree`; see type_reshape.h */
 };
 
 /* See row_ttl.h. `seconds` is 0 if rows do not expire. */

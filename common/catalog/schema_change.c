@@ -9,10 +9,18 @@
 #include "common/types/time_zone.h"
 #include "common/types/type_binary.h"
 #include "common/types/type_nested_default.h"
+#include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
 
 RECORD_DEFINE(column_change, COLUMN_CHANGE_FIELDS, );
 RECORD_DEFINE(schema_change, SCHEMA_CHANGE_FIELDS, );
+
+/* What applies to all clauses of a statement. */
+struct change_context {
+    int64_t local_us; /* for DEFAULT CURRENT_TIMESTAMP */
+    bool replaces;    /* a MODIFY replaces the whole definition */
+    bool reshapes;    /* a MODIFY can change a nested type */
+};
 
 static int find_visible(const struct schema *schema, const char *name)
 {
@@ -164,25 +172,81 @@ static int add(struct schema *schema, const struct column_change *change, int64_
 
 /* ---- MODIFY and RENAME ---- */
 
+/* Appends why a type cannot change to another, and what to do instead. */
+static void explain_types(struct column_type from, struct column_type to, struct buf *out)
+{
+    struct column_type joined;
+
+    if (!type_join(from, to, &joined)) {
+        buf_append_str(out, type_is_exact_number(from) && type_is_exact_number(to)
+                                ? "would need more than the 38 digits of a DECIMAL to keep its "
+                                  "values; choose fewer fractional digits, or add a new column"
+                                : "can only get a wider type of the same kind; add a new column "
+                                  "instead");
+    } else if (type_equal(joined, from)) {
+        buf_append_str(out, "can only get a wider type; keep its type, which holds all values of "
+                            "the new one, or add a new column");
+    } else {
+        buf_append_str(out, "can only get a wider type; use ");
+        type_print_name(joined, out);
+        buf_append_str(out, ", which holds the values of both types");
+    }
+}
+
+static void explain_conflict(const struct tree_conflict *conflict, const char *column,
+                             struct buf *out)
+{
+    if (conflict->is_map_key)
+        buf_append_str(out, "a MAP in ");
+    else if (conflict->from->name[0] == '\0')
+        buf_append_str(out, "an element of ");
+    if (conflict->field != NULL)
+        buf_printf(out, "field '%s' of ", conflict->field);
+    buf_printf(out, "column '%s' ", column);
+    if (conflict->to == NULL)
+        buf_append_str(out, "must keep its name and its place; list all fields of the STRUCT as "
+                            "they are, and then the new ones");
+    else if (conflict->is_map_key)
+        buf_append_str(out, "must keep the type of its keys; add a new column instead");
+    else
+        explain_types(conflict->from->type, conflict->to->type, out);
+}
+
+/* Leaves `out` empty if the stored type can change. */
+static void explain_refusal(const struct schema_column *column, const struct schema_column *given,
+                            bool reshapes, struct buf *out)
+{
+    struct tree_conflict conflict;
+
+    if (!type_widens(column->type, given->type)) {
+        buf_printf(out, "column '%s' ", column->name);
+        explain_types(column->type, given->type, out);
+    } else if (!type_tree_widens(column->tree, given->tree, &conflict)) {
+        explain_conflict(&conflict, column->name, out);
+    } else if (!reshapes && !type_tree_equal(column->tree, given->tree)) {
+        buf_printf(out,
+                   "a change inside the type of column '%s' needs feature level 4; upgrade all "
+                   "nodes, and remove hold_feature_level from the coordinators",
+                   column->name);
+    }
+}
+
 static int check_type(const struct schema_column *column, const struct schema_column *given,
-                      struct tg_errmsg *msg)
+                      bool reshapes, struct tg_errmsg *msg)
 {
     struct schema_column changed = *given;
-    struct buf from = BUF_INIT, to = BUF_INIT;
+    struct buf from = BUF_INIT, to = BUF_INIT, refusal = BUF_INIT;
     int err = 0;
 
     changed.rule = column->rule; /* it stays if it is omitted */
     schema_print_type(column, &from);
     schema_print_type(given, &to);
-    if (buf_cstr(&from) == NULL || buf_cstr(&to) == NULL)
+    explain_refusal(column, given, reshapes, &refusal);
+    if (buf_cstr(&from) == NULL || buf_cstr(&to) == NULL || buf_cstr(&refusal) == NULL)
         err = TG_NOMEM;
-    else if (!type_widens(column->type, given->type) ||
-             (column->tree != NULL && !slice_equal(buf_slice(&from), buf_slice(&to))))
-        err =
-            tg_fail(msg, TG_UNSUPPORTED,
-                    "Can not change %.100s to %.100s: column '%s' can only get a wider type of the "
-                    "same kind; add a new column instead",
-                    (const char *)from.data, (const char *)to.data, column->name);
+    else if (refusal.len > 0)
+        err = tg_fail(msg, TG_UNSUPPORTED, "Can not change %.100s to %.100s: %s",
+                      (const char *)from.data, (const char *)to.data, (const char *)refusal.data);
     else if (!declared_type_includes(&changed, column))
         err = tg_fail(msg, TG_UNSUPPORTED,
                       "Can not change column '%s' to %.100s, which lacks some of its values, "
@@ -191,7 +255,30 @@ static int check_type(const struct schema_column *column, const struct schema_co
                       given->mysql_type != NULL ? given->mysql_type : (const char *)to.data);
     buf_close(&from);
     buf_close(&to);
+    buf_close(&refusal);
     return err;
+}
+
+/* The initial value stays as it is, because reads reshape it like a stored one. */
+static int set_tree(const struct schema *schema, struct schema_column *column,
+                    const struct schema_column *given, struct tg_errmsg *msg)
+{
+    uint32_t nodes = given->tree_size - column->tree_size;
+
+    if (type_tree_equal(column->tree, given->tree))
+        return 0;
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        nodes += schema->columns[i].tree_size;
+    if (nodes > TYPE_NODES_MAX)
+        return tg_fail(msg, TG_LIMIT,
+                       "could not change column '%s': the table would have more than %d element "
+                       "types; keep such fields in a JSON column",
+                       column->name, TYPE_NODES_MAX);
+    column->tree = tg_must_reallocarray(column->tree, given->tree_size, sizeof *column->tree);
+    memcpy(column->tree, given->tree, given->tree_size * sizeof *column->tree);
+    column->tree_size = given->tree_size;
+    column->is_reshaped = true;
+    return 0;
 }
 
 static const char *fixed_attribute(const struct schema_column *column,
@@ -211,10 +298,11 @@ static const char *fixed_attribute(const struct schema_column *column,
     return NULL;
 }
 
-/* Doris's connectors send only the type, so what is omitted stays, unless `replaces`. */
+/* Doris's connectors send only the type, so what is omitted stays, unless the MODIFY replaces it. */
 static int modify(struct schema *schema, uint32_t at, const struct column_change *change,
-                  bool replaces, struct tg_errmsg *msg)
+                  const struct change_context *context, struct tg_errmsg *msg)
 {
+    const bool replaces = context->replaces;
     struct schema_column *column = &schema->columns[at];
     const struct schema_column *given = &change->column;
     const bool sets_default =
@@ -224,10 +312,10 @@ static int modify(struct schema *schema, uint32_t at, const struct column_change
     if (attribute != NULL)
         return tg_fail(msg, TG_UNSUPPORTED, "Can not change %s, in column '%s'", attribute,
                        column->name);
-    int err = check_type(column, given, msg);
+    int err = check_type(column, given, context->reshapes, msg);
     /* A widened FLOAT has more decimals, which an UPDATE of another column must not change. */
     column->is_normalized &= type_width(column->type) == type_width(given->type);
-    if (err == 0)
+    if (err == 0 && (err = set_tree(schema, column, given, msg)) == 0)
         err = schema_widen_column(column, given->type);
     column->typed_by = schema->id;
     column->bits = given->bits;
@@ -276,12 +364,12 @@ static int rename_column(struct schema *schema, int at, const char name[NAME_BYT
 }
 
 static int apply_clause(struct schema *schema, int at, const struct column_change *change,
-                        bool replaces, int64_t local_us, bool *parsed, struct tg_errmsg *msg)
+                        const struct change_context *context, bool *parsed, struct tg_errmsg *msg)
 {
     const char *name = change->column.name;
 
     if (change->action == COLUMN_ADD)
-        return at < 0 ? add(schema, change, local_us, parsed, msg)
+        return at < 0 ? add(schema, change, context->local_us, parsed, msg)
                       : tg_fail(msg, CAUSE_COLUMN_EXISTS,
                                 "Can not add column which already exists in base table: %s", name);
     if (at < 0)
@@ -294,7 +382,7 @@ static int apply_clause(struct schema *schema, int at, const struct column_chang
     if (change->drops_default)
         return drop_default(&schema->columns[at], msg);
     if (change->action == COLUMN_MODIFY)
-        return modify(schema, (uint32_t)at, change, replaces, msg);
+        return modify(schema, (uint32_t)at, change, context, msg);
     if (change->action == COLUMN_COMMENT) {
         set_text(&schema->columns[at].comment, change->column.comment);
         return 0;
@@ -310,13 +398,15 @@ static int apply_clause(struct schema *schema, int at, const struct column_chang
     return 0;
 }
 
-int schema_change_apply(const struct schema_change *change, uint64_t now_us, struct schema *schema,
-                        struct tg_errmsg *msg)
+int schema_change_apply(const struct schema_change *change, uint64_t now_us, bool reshapes,
+                        struct schema *schema, struct tg_errmsg *msg)
 {
     const int64_t offset = change->has_utc_offset ? change->utc_offset : TIME_ZONE_LEGACY_OFFSET;
-    const int64_t local_us = (int64_t)now_us + offset * 1000000;
     const enum table_dialect dialect = declared_dialect(schema);
-    const bool replaces = change->follows_dialect && dialect == TABLE_DIALECT_MYSQL;
+    const struct change_context context = {.local_us = (int64_t)now_us + offset * 1000000,
+                                           .replaces = change->follows_dialect &&
+                                                       dialect == TABLE_DIALECT_MYSQL,
+                                           .reshapes = reshapes};
     bool parsed[COLUMN_IDS_MAX] = {0}; /* see schema_revalidate */
     int applied = 0, err = 0;
 
@@ -326,7 +416,7 @@ int schema_change_apply(const struct schema_change *change, uint64_t now_us, str
 
         if (clause->if_exists && (at >= 0) == (clause->action == COLUMN_ADD))
             continue;
-        err = apply_clause(schema, at, clause, replaces, local_us, parsed, msg);
+        err = apply_clause(schema, at, clause, &context, parsed, msg);
         applied++;
     }
     if (err == 0 && change->follows_dialect)

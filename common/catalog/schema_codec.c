@@ -10,7 +10,7 @@ static bool validate_column(void *record)
 {
     const struct schema_column *column = record;
     return schema_validate_type(column, NULL) == 0 && column->name[0] != '\0' &&
-           schema_initial_fits(column) &&
+           schema_initial_fits(column) && (!column->is_reshaped || column->tree != NULL) &&
            column->is_binary == (column->type.kind == TYPE_VARBINARY) &&
            (column->default_kind == DEFAULT_TEXT) == (column->default_text != NULL);
 }
@@ -50,7 +50,8 @@ static RECORD_DEFINE(type_node, TYPE_NODE_FIELDS, );
     F(SINCE(2, TEXT(SCHEMA_MYSQL_TYPE_MAX)), mysql_type)                  \
     F(SINCE(3, BOOL), is_normalized)                                      \
     F(SINCE(3, BOOL), has_zero_default)                                   \
-    F(SINCE(3, BOOL), is_unique)
+    F(SINCE(3, BOOL), is_unique)                                          \
+    F(SINCE(4, BOOL), is_reshaped)
 RECORD_DEFINE(schema_column, COLUMN_FIELDS, .validate = validate_column);
 
 /* Whether schema_declared is a permutation. */

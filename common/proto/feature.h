@@ -18,6 +18,8 @@ enum { FEATURE_LEVEL_MIN = 3, FEATURE_LEVEL_MAX = 4 };
 enum feature {
     /* A new partition of an existing table may be placed on only a majority of its replicas. */
     FEATURE_VACANT_REPLICAS = 4,
+    /* MODIFY COLUMN can add fields to a STRUCT, and widen the elements of a nested type. */
+    FEATURE_NESTED_CHANGES = 4,
     /* The rowsets of precommitted transactions are copied to the replicas that lack them. */
     FEATURE_PRECOMMIT_REPAIR = 4,
     /* A read can include the rows of a precommitted transaction. */

@@ -156,12 +156,12 @@ int arrow_writer_open(const struct result_column *columns, uint32_t count,
     return 0;
 }
 
-static bool set_field_ids(struct ArrowSchema *schema, uint32_t *id)
+static bool set_field_ids(struct ArrowSchema *schema, const uint32_t **id)
 {
     struct ArrowBuffer metadata;
     char text[16];
 
-    snprintf(text, sizeof text, "%u", (*id)++);
+    snprintf(text, sizeof text, "%u", *(*id)++);
     bool ok = ArrowMetadataBuilderInit(&metadata, NULL) == 0 &&
               ArrowMetadataBuilderAppend(&metadata, ArrowCharView("PARQUET:field_id"),
                                          ArrowCharView(text)) == 0 &&
@@ -174,11 +174,12 @@ static bool set_field_ids(struct ArrowSchema *schema, uint32_t *id)
     return ok;
 }
 
-int arrow_writer_set_field(struct arrow_writer *w, uint32_t column, uint32_t id, bool required)
+int arrow_writer_set_field(struct arrow_writer *w, uint32_t column, const uint32_t *ids,
+                           bool required)
 {
     if (required)
         w->schema.children[column]->flags &= ~ARROW_FLAG_NULLABLE;
-    return set_field_ids(w->schema.children[column], &id) ? 0 : TG_NOMEM;
+    return set_field_ids(w->schema.children[column], &ids) ? 0 : TG_NOMEM;
 }
 
 void arrow_writer_close(struct arrow_writer *w)

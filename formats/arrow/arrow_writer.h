@@ -25,9 +25,9 @@ int arrow_writer_open(const struct result_column *columns, uint32_t count,
 /* Accepts NULL. */
 void arrow_writer_close(struct arrow_writer *writer);
 
-/* Gives a column the Parquet field id `id`, and the other nodes of its type the following ones, in
+/* Gives Parquet field ids to a column and to the other nodes of its type. `ids` has them in
  * preorder. Returns 0 or TG_NOMEM. */
-int arrow_writer_set_field(struct arrow_writer *writer, uint32_t column, uint32_t id,
+int arrow_writer_set_field(struct arrow_writer *writer, uint32_t column, const uint32_t *ids,
                            bool required);
 
 void arrow_writer_schema(struct arrow_writer *writer, struct buf *out);

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "common/base/doris_status.h"
+#include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
 
 #define ALTERED DORIS_INTERNAL "the table was altered during the load, "
@@ -78,6 +79,24 @@ static bool has_values(const struct load_losses *losses, const struct load_optio
            (null_matters && name_set_has(&losses->ignored, slot, true));
 }
 
+static bool has_element(const struct schema_column *column, enum type_kind kind)
+{
+    for (uint32_t i = 0; i < column->tree_size; i++)
+        if (column->tree[i].type.kind == kind)
+            return true;
+    return false;
+}
+
+/* Whether a load lost something that the column's new type holds. Nothing notes the rounding of a FLOAT
+ * inside a nested value, so that is assumed if the FLOAT may have become a DOUBLE. */
+static bool may_have_lost(const struct schema_column *old, const struct schema_column *column,
+                          bool changed_values)
+{
+    if (type_equal(old->type, column->type) && type_tree_equal(old->tree, column->tree))
+        return false;
+    return changed_values || (has_element(old, TYPE_FLOAT) && has_element(column, TYPE_DOUBLE));
+}
+
 int load_losses_check(const struct load_losses *losses, uint64_t filtered,
                       const struct load_options *options, const struct schema *used,
                       const struct schema *current, struct tg_errmsg *msg)
@@ -93,7 +112,7 @@ int load_losses_check(const struct load_losses *losses, uint64_t filtered,
         const int at = schema_find_id(used, column->id);
         const struct schema_column *old = at >= 0 ? &used->columns[at] : NULL;
 
-        if (old != NULL && losses->changed[at] && !type_equal(old->type, column->type))
+        if (old != NULL && may_have_lost(old, column, losses->changed[at]))
             return tg_fail(msg, TG_ALTERED,
                            ALTERED "which changed values to fit the old type of column '%s'" ADVICE,
                            column->name);

@@ -2,8 +2,10 @@
 /* The rules are those of "Schema Evolution" in the Iceberg specification, for format version 2. */
 #include "formats/iceberg/iceberg_schema.h"
 
+#include <stdio.h>
 #include <strings.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/catalog/declared_type.h"
@@ -45,7 +47,8 @@ static bool is_promoted(const struct iceberg_field *from, const struct iceberg_f
     return is_promotion(from->type, to->type) && is_instant(from) == is_instant(to);
 }
 
-static void print_type(const struct type_node *node, uint32_t id, struct buf *out);
+/* `ids` has an id for each node of the tree. */
+static void print_type(const struct type_node *node, const uint32_t *ids, struct buf *out);
 
 /* Prints a field up to its type. */
 static void begin_field(const char *name, uint32_t id, bool required, struct buf *out)
@@ -55,29 +58,29 @@ static void begin_field(const char *name, uint32_t id, bool required, struct buf
     buf_printf(out, ",\"required\":%s,\"type\":", required ? "true" : "false");
 }
 
-static void print_type(const struct type_node *node, uint32_t id, struct buf *out)
+static void print_type(const struct type_node *node, const uint32_t *ids, struct buf *out)
 {
     switch (node->type.kind) {
     case TYPE_ARRAY:
         buf_printf(
             out,
-            "{\"type\":\"list\",\"element-id\":%u,\"element-required\":false,\"element\":", id + 1);
-        print_type(node + 1, id + 1, out);
+            "{\"type\":\"list\",\"element-id\":%u,\"element-required\":false,\"element\":", ids[1]);
+        print_type(node + 1, ids + 1, out);
         buf_append_u8(out, '}');
         break;
     case TYPE_MAP:
-        buf_printf(out, "{\"type\":\"map\",\"key-id\":%u,\"key\":", id + 1);
-        print_type(node + 1, id + 1, out);
-        buf_printf(out, ",\"value-id\":%u,\"value-required\":false,\"value\":", id + 2);
-        print_type(node + 2, id + 2, out);
+        buf_printf(out, "{\"type\":\"map\",\"key-id\":%u,\"key\":", ids[1]);
+        print_type(node + 1, ids + 1, out);
+        buf_printf(out, ",\"value-id\":%u,\"value-required\":false,\"value\":", ids[2]);
+        print_type(node + 2, ids + 2, out);
         buf_append_u8(out, '}');
         break;
     case TYPE_STRUCT:
         buf_append_str(out, "{\"type\":\"struct\",\"fields\":[");
         for (uint32_t at = 1; at < node->size; at += node[at].size) {
             buf_append_str(out, at > 1 ? "," : "");
-            begin_field(node[at].name, id + at, false, out);
-            print_type(node + at, id + at, out);
+            begin_field(node[at].name, ids[at], false, out);
+            print_type(node + at, ids + at, out);
             buf_append_u8(out, '}');
         }
         buf_append_str(out, "]}");
@@ -97,8 +100,13 @@ void iceberg_schema_print(const struct iceberg_schema *schema, struct buf *out)
     buf_append_u8(out, '}');
 }
 
+static uint32_t node_count(const struct schema_column *column)
+{
+    return column->tree != NULL ? column->tree_size : 1;
+}
+
 static int choose_schema(struct iceberg_state *state, struct iceberg_contents *contents,
-                         const struct schema *schema)
+                         const struct schema *schema, const uint32_t *ids)
 {
     struct buf json = BUF_INIT;
     uint32_t at = 0;
@@ -112,13 +120,13 @@ static int choose_schema(struct iceberg_state *state, struct iceberg_contents *c
         if (is_instant(&contents->fields[i]))
             json_append_cstr(&json, "timestamptz");
         else
-            print_type(column->tree != NULL ? column->tree : &scalar, contents->fields[i].id,
-                       &json);
+            print_type(column->tree != NULL ? column->tree : &scalar, ids, &json);
         if (column->comment != NULL && column->comment[0] != '\0') {
             buf_append_str(&json, ",\"doc\":");
             json_append_cstr(&json, column->comment);
         }
         buf_append_u8(&json, '}');
+        ids += node_count(column);
     }
     buf_append_u8(&json, ']');
     const int err = json.err;
@@ -165,11 +173,136 @@ static const struct iceberg_field *find_kept_field(const struct iceberg_contents
     return field;
 }
 
+/* ---- Nested fields. An `old` type is the JSON of an Iceberg type, as print_type wrote it. ---- */
+
+/* Unlike a column, an element is not promoted from float to double. It keeps its decimal digits when it
+ * widens, whereas a reader of the old files would keep its binary ones. */
+static bool is_promoted_element(struct slice old, struct column_type type)
+{
+    char name[TYPE_TEXT_MAX];
+
+    if (type.kind != TYPE_DECIMAL)
+        return slice_equal_str(old, primitive_of(type)) ||
+               (type.kind == TYPE_BIGINT && slice_equal_str(old, "int"));
+    for (unsigned precision = 1; precision <= type.precision; precision++) {
+        snprintf(name, sizeof name, "decimal(%u, %u)", precision, type.scale);
+        if (slice_equal_str(old, name))
+            return true;
+    }
+    return false;
+}
+
+static bool inherit_ids(const struct json_value *old, const struct type_node *node, uint32_t *ids);
+
+/* For a child of `old`, whose id and type are the members with these names. */
+static bool inherit_child(const struct json_value *old, const char *id, const char *type,
+                          const struct type_node *node, uint32_t *ids)
+{
+    const struct slice digits = json_value_text(json_value_get(old, id));
+    char text[TYPE_TEXT_MAX];
+    uint64_t number;
+
+    snprintf(text, sizeof text, "%.*s", (int)digits.len,
+             digits.len > 0 ? (const char *)digits.data : "");
+    if (!ascii_parse_uint(text, 1, ICEBERG_FIELD_ID_MAX, &number))
+        return false;
+    ids[0] = (uint32_t)number;
+    return inherit_ids(json_value_get(old, type), node, ids);
+}
+
+static bool inherit_fields(const struct json_value *fields, const struct type_node *node,
+                           uint32_t *ids)
+{
+    const struct json_value *field;
+    struct json_iter iter;
+
+    json_iter_init(&iter, fields);
+    for (uint32_t at = 1; json_iter_element(&iter, &field); at += node[at].size)
+        if (at == node->size ||
+            !slice_equal_str(json_value_text(json_value_get(field, "name")), node[at].name) ||
+            !inherit_child(field, "id", "type", node + at, ids + at))
+            return false;
+    return true;
+}
+
+/* Sets the ids of the nodes below `node` that `old` has. Returns false if the old files do not give the
+ * nodes their values, or have a field that is gone: some readers would take it for a later one of its name. */
+static bool inherit_ids(const struct json_value *old, const struct type_node *node, uint32_t *ids)
+{
+    const struct json_value *fields = json_value_get(old, "fields");
+
+    switch (node->type.kind) {
+    case TYPE_ARRAY:
+        return inherit_child(old, "element-id", "element", node + 1, ids + 1);
+    case TYPE_MAP:
+        return inherit_child(old, "key-id", "key", node + 1, ids + 1) &&
+               inherit_child(old, "value-id", "value", node + 2, ids + 2);
+    case TYPE_STRUCT:
+        return fields != NULL && inherit_fields(fields, node, ids);
+    default:
+        return is_promoted_element(json_value_text(old), node->type);
+    }
+}
+
+/* Parses the fields of the schema of `contents`, if it has any. */
+static int parse_schema(const struct iceberg_state *state, const struct iceberg_contents *contents,
+                        struct json_doc **doc)
+{
+    int err = contents->field_count > 0 ? TG_CORRUPT : 0;
+
+    *doc = NULL;
+    for (uint32_t i = 0; err == TG_CORRUPT && i < state->schema_count; i++)
+        if (state->schemas[i].id == contents->schema)
+            err = json_doc_parse(state->schemas[i].fields.data, state->schemas[i].fields.len, NULL,
+                                 doc, NULL);
+    return err == TG_SYNTAX ? TG_CORRUPT : err;
+}
+
+/* Whether the nested type of `field` may differ from the column's. */
+static bool is_either_reshaped(const struct iceberg_field *field,
+                               const struct schema_column *column)
+{
+    return field->reshaped_at != 0 || column->is_reshaped;
+}
+
+/* Whether a column's type has grown from that of old->fields[index] as Iceberg allows. If so, sets the ids
+ * of the nodes that both have. `printed` is the parsed schema of `old`. */
+static bool inherit_column(const struct iceberg_contents *old, const struct json_doc *printed,
+                           uint32_t index, const struct schema_column *column, uint32_t *ids)
+{
+    if (!is_either_reshaped(&old->fields[index], column))
+        return true;
+    if (column->tree != NULL && inherit_child(json_value_at(json_doc_root(printed), index), "id",
+                                              "type", column->tree, ids))
+        return true;
+    memset(ids, 0, node_count(column) * sizeof *ids);
+    return false;
+}
+
+/* Completes the ids of a column's nodes. If it has inherited none, they follow the field's id. */
+static void number_nodes(struct iceberg_state *state, const struct schema_column *column,
+                         struct iceberg_field *field, uint32_t *ids)
+{
+    const bool has_inherited = ids[0] == field->id;
+
+    if (column->is_reshaped && field->reshaped_at == 0)
+        field->reshaped_at = state->last_field_id + 1;
+    for (uint32_t at = 0; at < node_count(column); at++) {
+        if (!has_inherited)
+            ids[at] = field->id + at;
+        else if (ids[at] == 0)
+            ids[at] = ++state->last_field_id;
+    }
+}
+
+/* ---- Columns ---- */
+
 /* Returns whether the old files give the field its values. `kept` is the column's field in kept
- * files, or NULL. Those cannot be rewritten, so a restored column or type returns to that id. */
+ * files, or NULL. Those cannot be rewritten, so a restored column or type returns to that id,
+ * unless it is reshaped: the ids of its nodes are then no longer known. */
 static bool map_column(struct iceberg_state *state, const struct iceberg_contents *old,
-                       const struct schema_column *column, const struct iceberg_field *kept,
-                       struct iceberg_field *field)
+                       const struct json_doc *printed, const struct schema_column *column,
+                       const struct iceberg_field *kept, struct iceberg_field *field, uint32_t *ids)
 {
     const struct iceberg_field *before = NULL;
 
@@ -179,9 +312,10 @@ static bool map_column(struct iceberg_state *state, const struct iceberg_content
     if (declared_type_is_timestamp(column))
         memcpy(field->zone, state->timestamp_zone, sizeof field->zone);
     for (uint32_t i = 0; i < old->field_count; i++)
-        if (old->fields[i].column == column->id && is_promoted(&old->fields[i], field))
+        if (old->fields[i].column == column->id && is_promoted(&old->fields[i], field) &&
+            inherit_column(old, printed, i, column, ids))
             before = &old->fields[i];
-    if (kept != NULL && is_promoted(kept, field)) {
+    if (kept != NULL && is_promoted(kept, field) && !is_either_reshaped(kept, column)) {
         field->id = kept->id;
         field->required &= kept->required;
         if (before == NULL || before->id != kept->id)
@@ -189,12 +323,13 @@ static bool map_column(struct iceberg_state *state, const struct iceberg_content
     }
     if (before != NULL) {
         field->id = before->id;
+        field->reshaped_at = before->reshaped_at;
         field->required &= before->required;
         /* The table's zone can have changed while the column was a DATETIME. */
         return gives_values(before, column) && strcmp(before->zone, field->zone) == 0;
     }
     field->id = state->last_field_id + 1;
-    state->last_field_id += column->tree != NULL ? column->tree->size : 1;
+    state->last_field_id += node_count(column);
     /* A column with an older id has changed its type, or was restored with its values. */
     return column->id >= old->next_column_id && column->nullable && !column->has_initial;
 }
@@ -227,6 +362,9 @@ const char *iceberg_schema_conflict(const struct iceberg_contents *contents,
         if (old != NULL && (old->id != field->id || !gives_values(old, column) ||
                             (field->required && !old->required)))
             return column->name;
+        /* A restore has removed nested fields that the kept files have. */
+        if (old != NULL && old->reshaped_at != 0 && old->reshaped_at != field->reshaped_at)
+            return column->name;
         if ((!in_all_files || strcmp(old->name, field->name) != 0) &&
             (reuses_name(kept->fields, kept->field_count, field) ||
              reuses_name(kept->former, kept->former_count, field)))
@@ -236,19 +374,30 @@ const char *iceberg_schema_conflict(const struct iceberg_contents *contents,
 }
 
 int iceberg_schema_evolve(struct iceberg_state *state, struct iceberg_contents *contents,
-                          const struct schema *schema, const char **cause)
+                          const struct schema *schema, uint32_t **ids, const char **cause)
 {
     const uint32_t count = schema_visible_count(schema);
-    struct iceberg_field *fields = tg_must_calloc(count, sizeof *fields);
+    struct json_doc *printed;
+    const int err = parse_schema(state, contents, &printed);
+    size_t id_count = 0;
 
     *cause = NULL;
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        id_count += node_count(&schema->columns[i]);
+    *ids = tg_must_calloc(id_count, sizeof **ids);
+    if (err != 0)
+        return err;
+    struct iceberg_field *fields = tg_must_calloc(count, sizeof *fields);
+    for (uint32_t i = 0, nodes = 0; i < count; i++) {
         const struct schema_column *column = &schema->columns[schema_declared(schema, i)];
 
-        if (!map_column(state, contents, column, find_kept_field(contents, column->id, i),
-                        &fields[i]))
+        if (!map_column(state, contents, printed, column, find_kept_field(contents, column->id, i),
+                        &fields[i], *ids + nodes))
             *cause = column->name;
+        number_nodes(state, column, &fields[i], *ids + nodes);
+        nodes += node_count(column);
     }
+    json_doc_close(printed);
     for (uint32_t i = 0; i < contents->field_count; i++) {
         const struct iceberg_field *old = &contents->fields[i];
         uint32_t at = 0;
@@ -268,5 +417,5 @@ int iceberg_schema_evolve(struct iceberg_state *state, struct iceberg_contents *
     contents->fields = fields;
     contents->field_count = count;
     contents->next_column_id = schema->next_column_id;
-    return choose_schema(state, contents, schema);
+    return choose_schema(state, contents, schema, *ids);
 }

@@ -6,10 +6,11 @@
 #include "formats/iceberg/iceberg_state.h"
 
 /* Gives `contents` the visible columns of `schema`, in their declared order, and adds its Iceberg schema to
- * the state. Sets *cause to a column for which the live partitions must be rewritten, or to NULL. Returns 0 or
- * TG_NOMEM. */
+ * the state. Sets *cause to a column for which the live partitions must be rewritten, or to NULL. Sets *ids,
+ * which the caller frees, to the ids of all columns and of the other nodes of their types, in preorder.
+ * Returns 0, TG_NOMEM or TG_CORRUPT. */
 int iceberg_schema_evolve(struct iceberg_state *state, struct iceberg_contents *contents,
-                          const struct schema *schema, const char **cause);
+                          const struct schema *schema, uint32_t **ids, const char **cause);
 /* After that, returns a column for which the files of a kept partition with fields would have to be
  * rewritten, or NULL. */
 const char *iceberg_schema_conflict(const struct iceberg_contents *contents,

@@ -48,15 +48,18 @@ enum iceberg_kind {
 
 const struct record_layout *iceberg_type_record(void);
 
-/* A visible column. The other nodes of a nested type have the ids that follow `id`, in preorder. */
-#define ICEBERG_FIELD_FIELDS(F)                                                             \
-    F(UINT(uint32_t), column)                                                               \
-    F(RANGE(uint32_t, 1, ICEBERG_FIELD_ID_MAX), id)                                         \
-    F(CHARS(NAME_BYTES), name)                                                              \
-    F(INLINE_AS(column_type, iceberg_type_record), type)                                    \
-    F(BOOL, required)                                                                       \
-    /* Of a timestamptz: the zone from which its values were converted. Feature level 4. */ \
-    F(ADDED(CHARS(NAME_BYTES)), zone)
+/* A visible column. Unless it is reshaped, the other nodes of a nested type have the ids that follow `id`,
+ * in preorder. Otherwise only the Iceberg schema records their ids. */
+#define ICEBERG_FIELD_FIELDS(F)                                                                  \
+    F(UINT(uint32_t), column)                                                                    \
+    F(RANGE(uint32_t, 1, ICEBERG_FIELD_ID_MAX), id)                                              \
+    F(CHARS(NAME_BYTES), name)                                                                   \
+    F(INLINE_AS(column_type, iceberg_type_record), type)                                         \
+    F(BOOL, required)                                                                            \
+    /* Of a timestamptz: the zone from which its values were converted. Feature level 4. */      \
+    F(ADDED(CHARS(NAME_BYTES)), zone)                                                            \
+    /* The next free id when the field was first exported as reshaped, or 0. Feature level 4. */ \
+    F(ADDED(UINT(uint32_t)), reshaped_at)
 RECORD_DECLARE(iceberg_field, ICEBERG_FIELD_FIELDS);
 
 #define ICEBERG_SCHEMA_FIELDS(F)         \

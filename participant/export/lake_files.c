@@ -52,9 +52,11 @@ int lake_files_open(struct lake_files *f)
     int err = open_zone(f);
     if (err == 0)
         err = arrow_writer_open(columns, count, ARROW_ICEBERG, &f->arrow);
-    for (uint32_t i = 0; i < count && err == 0; i++)
-        err = arrow_writer_set_field(f->arrow, i, f->contents->fields[i].id,
-                                     f->contents->fields[i].required);
+    const uint32_t *ids = f->field_ids;
+    for (uint32_t i = 0; i < count && err == 0; i++) {
+        err = arrow_writer_set_field(f->arrow, i, ids, f->contents->fields[i].required);
+        ids += columns[i].tree != NULL ? columns[i].tree->size : 1;
+    }
     free(columns);
     return err;
 }
@@ -69,6 +71,7 @@ void lake_files_close(struct lake_files *f)
     arrow_writer_close(f->arrow);
     time_zone_close(&f->zone);
     free(f->stats);
+    free(f->field_ids);
     buf_close(&f->keys.hashes);
     buf_close(&f->key);
     buf_close(&f->input);
@@ -346,6 +349,7 @@ static int write_positions(struct lake_files *f, const struct iceberg_file *inpu
                                                   {.name = "pos", .type.kind = TYPE_BIGINT}};
     char name[ICEBERG_NAME_BYTES];
     struct buf path = BUF_INIT;
+    static const uint32_t ids[] = {ICEBERG_DELETE_PATH_FIELD, ICEBERG_DELETE_POSITION_FIELD};
     struct vector columns[2];
     struct arrow_writer *arrow;
     int err = arrow_writer_open(schema, 2, ARROW_ICEBERG, &arrow);
@@ -355,8 +359,7 @@ static int write_positions(struct lake_files *f, const struct iceberg_file *inpu
     for (uint32_t i = 0; i < 2; i++) {
         vector_init(&columns[i], schema[i].type);
         if (err == 0)
-            err = arrow_writer_set_field(
-                arrow, i, i == 0 ? ICEBERG_DELETE_PATH_FIELD : ICEBERG_DELETE_POSITION_FIELD, true);
+            err = arrow_writer_set_field(arrow, i, &ids[i], true);
     }
     if (err == 0 && (err = path.err) == 0)
         err = send_positions(f, arrow, columns, buf_slice(&path), deleted);

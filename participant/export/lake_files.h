@@ -25,6 +25,7 @@ struct lake_files {
     uint32_t count;
 
     struct time_zone zone; /* of the stored values of timestamptz fields, if there are any */
+    uint32_t *field_ids;   /* owned; with `point`, set by iceberg_schema_evolve before opening */
     struct arrow_writer *arrow;
     struct converter *converter; /* NULL between files */
     struct iceberg_file file;

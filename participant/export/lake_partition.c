@@ -13,6 +13,7 @@
 #include "common/base/check.h"
 #include "common/base/knob.h"
 #include "common/base/log.h"
+#include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
 #include "participant/read/table_diff.h"
 
@@ -426,15 +427,19 @@ static int apply_changes(struct lake_work *w, const struct partition *changed,
 {
     const struct iceberg_contents *contents = w->step->contents;
     const struct schema *schema = &w->step->changes->schema;
+    const struct schema *exported = &w->step->point->schema;
     struct batch b = {.work = w,
                       .columns = tg_must_calloc(contents->field_count, sizeof *b.columns)};
     int err = 0;
 
     for (uint32_t i = 0; i < contents->field_count; i++) {
+        const struct schema_column *column = &schema->columns[schema_declared(schema, i)];
+
         vector_init(&b.columns[i], contents->fields[i].type);
         /* A difference has the wider type of a column that a restore has narrowed. */
         *is_exact &=
-            type_equal(contents->fields[i].type, schema->columns[schema_declared(schema, i)].type);
+            type_equal(contents->fields[i].type, column->type) &&
+            type_tree_equal(exported->columns[schema_declared(exported, i)].tree, column->tree);
     }
     if (*is_exact && p->files[0].keys.object.number == 0)
         err = add_key_files(w, changed, p, is_exact);

@@ -312,7 +312,7 @@ static int add_detached(struct exporter *r, version_t version)
 {
     struct iceberg_state *state = &r->location.state;
     const uint64_t until = lake_next_number(&r->location) + 1;
-    struct iceberg_contents contents = {0};
+    struct iceberg_contents contents = {.schema = state->current.schema};
 
     for (uint32_t i = 0; i < state->current.field_count; i++)
         *ICEBERG_APPEND(contents.fields, contents.field_count) = state->current.fields[i];
@@ -394,13 +394,15 @@ static int start_empty(struct exporter *r)
 {
     struct iceberg_state *state = &r->location.state;
     struct pinned_read empty = {0};
+    uint32_t *ids = NULL;
     const char *cause;
     int err = pin(r, scan_of(0), &empty);
 
     if (err == 0) {
         state->current.time_us = empty.point.time_us;
-        err = iceberg_schema_evolve(state, &state->current, &empty.point.schema, &cause);
+        err = iceberg_schema_evolve(state, &state->current, &empty.point.schema, &ids, &cause);
     }
+    free(ids);
     pinned_read_close(&empty);
     return err;
 }

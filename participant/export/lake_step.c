@@ -413,7 +413,8 @@ int lake_step_run(struct lake_step *step)
     }
     int err = update_kept(w);
     if (err == 0)
-        err = iceberg_schema_evolve(&step->location->state, contents, &point->schema, &cause);
+        err = iceberg_schema_evolve(&step->location->state, contents, &point->schema,
+                                    &w->files.field_ids, &cause);
     step->snapshot.schema = contents->schema;
     for (uint32_t i = 0; i < contents->field_count; i++)
         w->ids[i] = contents->fields[i].column;

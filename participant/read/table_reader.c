@@ -10,6 +10,7 @@
 #include "common/base/endian.h"
 #include "common/base/knob.h"
 #include "common/catalog/row_key.h"
+#include "common/types/type_reshape.h"
 #include "participant/read/tablet_source.h"
 #include "participant/storage/block/rowset_block.h"
 
@@ -47,7 +48,7 @@ struct columns {
     uint32_t *ids;
     struct column_type *types;
     size_t fixed_bytes;   /* of a row, without its strings */
-    size_t default_bytes; /* that added columns can contribute to a row */
+    size_t default_bytes; /* that added columns and fields can contribute to a row */
     uint32_t key_count;
     uint32_t *keys; /* index in ids of each key column */
 };
@@ -72,6 +73,8 @@ static uint32_t columns_add(struct columns *columns, const struct schema *schema
     const int at = schema_find_id(schema, id);
     if (at >= 0 && schema->columns[at].has_initial)
         columns->default_bytes += schema->columns[at].initial.len;
+    if (at >= 0 && schema->columns[at].is_reshaped)
+        columns->default_bytes += type_tree_empty_bytes(schema->columns[at].tree);
     columns->fixed_bytes += MAX(type_width(columns->types[columns->count]), sizeof(uint32_t));
     columns->ids[columns->count] = id;
     return columns->count++;

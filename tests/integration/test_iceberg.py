@@ -12,7 +12,7 @@ import pytest
 import tide
 from export_history import PARTITIONED, RANGES, Export, History, KeptHistory, start_histories
 from failpoints import EXPORT_POINTS
-from iceberg_table import Table, canonical
+from iceberg_table import Table, canonical, nested_ids
 from object_server import ObjectServer
 from test_lost_ranges import complete, corrupt, declare_lost, load
 from tide import wait_until
@@ -59,6 +59,67 @@ def test_random_restores_of_kept_partitions(shared):
         while steps := {h: step for h, step in steps.items() if next(step, "end") != "end"}:
             for history in steps:
                 history.check()
+
+
+def field_ids(table):
+    """The id of each column of the current schema, followed by those within its type."""
+    current = table.metadata["current-schema-id"]
+    (fields,) = (s["fields"] for s in table.metadata["schemas"] if s["schema-id"] == current)
+    return {field["name"]: [field["id"], *nested_ids(field["type"])] for field in fields}
+
+
+def reshape(export, kind, k, value):
+    export.sql(f"ALTER TABLE @ MODIFY COLUMN s {kind}")
+    export.sql(f"INSERT INTO @ (k, s) VALUES ({k}, '{json.dumps(value)}')")
+
+
+@pytest.mark.long
+def test_nested_fields_keep_their_ids(shared):
+    definition = "(k INT, s STRUCT<l:ARRAY<STRUCT<p:INT>>,f:FLOAT>, v INT) UNIQUE KEY(k)"
+    export = Export(shared, "nested", definition)
+    export.sql("""INSERT INTO @ VALUES (1, '{"l":[{"p":1}],"f":0.1}', 1)""")
+    table = export.start().check()
+    first = set(table.files(1))
+    assert field_ids(table) == {"k": [1], "s": [2, 3, 4, 5, 6], "v": [7]}
+
+    grown = "STRUCT<l:ARRAY<STRUCT<p:BIGINT,q:DATE>>,f:FLOAT,m:MAP<INT,INT>>"
+    reshape(export, grown, 2, {"l": [{"p": 2**40, "q": "2026-01-01"}], "m": {1: 2}})
+    table = export.check()
+    assert field_ids(table) == {"k": [1], "s": [2, 3, 4, 5, 8, 6, 9, 10, 11], "v": [7]}
+    assert first < set(table.files(3)) and table.metadata["last-column-id"] == 11
+
+    # Iceberg cannot follow these changes, so the column gets new ids, and its files are rewritten.
+    reshape(export, grown.replace("FLOAT", "DOUBLE"), 3, {"f": 0.1})
+    assert field_ids(export.check())["s"] == list(range(12, 21))
+    export.sql("RESTORE TABLE @ TO VERSION 1")
+    assert field_ids(export.check())["s"] == list(range(21, 26))
+    export.sql("RESTORE TABLE @ TO VERSION 3")
+    export.sql("CREATE SAVEPOINT between_rounds ON @ VERSION 2")
+    assert field_ids(export.check(again=True))["s"] == [21, 22, 23, 24, 26, 25, 27, 28, 29]
+
+
+@pytest.mark.long
+def test_nested_fields_of_kept_partitions(shared):
+    definition = f"(k INT, s STRUCT<a:INT>) UNIQUE KEY(k) {PARTITIONED}"
+    export = Export(shared, "nested_kept", definition, keep_dropped_partitions="true")
+    export.sql("""INSERT INTO @ VALUES (1, '{"a":1}')""")
+    export.start().check()
+    export.sql("ALTER TABLE @ DROP PARTITION p0")
+    export.wait()
+    reshape(export, "STRUCT<a:INT,b:INT>", 101, {"b": 2})
+    rows = [(1, {"a": 1, "b": None}), (101, {"a": None, "b": 2})]
+    assert export.wait().read(4)[1] == sorted(map(repr, rows))
+    export.sql("RESTORE TABLE @ TO VERSION 2")  # the kept files never had the field
+    assert export.wait().read(5)[1] == [repr((1, {"a": 1}))]
+
+    export.sql("RESTORE TABLE @ TO VERSION 4")
+    export.sql("ALTER TABLE @ DROP PARTITION p1")
+    assert export.wait().read(7)[1] == sorted(map(repr, rows))
+    export.sql("ALTER TABLE @ MODIFY COLUMN s STRUCT<a:INT,b:DECIMAL(12,2)>")
+    export.wait_paused("column s needs all files rewritten")
+    export.sql("RESTORE TABLE @ TO VERSION 7")
+    export.sql("RESUME EXPORT @")
+    assert export.wait().read(9)[1] == sorted(map(repr, rows))
 
 
 def operation(table):

@@ -34,6 +34,9 @@ VALUES = {
     "ARRAY<TINYINT>": [[], [1, None]],
     "MAP<STRING,ARRAY<DATE>>": [{"k": ["2020-01-01"]}],
     "STRUCT<A:MAP<INT,INT>,B:SMALLINT>": [{"A": {"1": 2}, "B": 3}, {"A": None, "B": None}],
+    "ARRAY<BIGINT>": [[2**40]],
+    "MAP<STRING,ARRAY<DATETIME(6)>>": [{"k": ["2020-01-01 01:02:03"]}],
+    "STRUCT<A:MAP<INT,BIGINT>,B:SMALLINT,C:ARRAY<INT>>": [{"A": {"1": 2**40}, "C": [4]}, {"B": 3}],
     "CHAR(4)": ["x", "xy z"],
     "VARBINARY(200)": ["0x", "0x00", "0xFF", "0x" + "80" * 70],
     "IPV6": ["::1", "2001:db8::1", "9::"],
@@ -46,6 +49,9 @@ WIDER = {
     "DECIMAL(9,2)": ["DECIMAL(30,2)", "DECIMAL(33,4)"],
     "DATE": ["DATETIME(6)"],
     "VARCHAR(200)": ["TEXT"],
+    "ARRAY<TINYINT>": ["ARRAY<BIGINT>"],
+    "MAP<STRING,ARRAY<DATE>>": ["MAP<STRING,ARRAY<DATETIME(6)>>"],
+    "STRUCT<A:MAP<INT,INT>,B:SMALLINT>": ["STRUCT<A:MAP<INT,BIGINT>,B:SMALLINT,C:ARRAY<INT>>"],
 }
 MODES = "copy-on-write", "merge-on-read"
 RANGES = [f"PARTITION p{i} VALUES [('{i * 100}'), ('{i * 100 + 100}'))" for i in range(3)]

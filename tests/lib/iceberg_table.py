@@ -82,7 +82,32 @@ def file_ids(field):
     children = [kind.field(i) for i in range(kind.num_fields)]
     if pa.types.is_map(kind):
         children = [kind.key_field, kind.item_field]
-    return [int(field.metadata[b"PARQUET:field_id"]), *(i for c in children for i in file_ids(c))]
+    return [field_id(field), *(i for c in children for i in file_ids(c))]
+
+
+def field_id(field):
+    return int(field.metadata[b"PARQUET:field_id"])
+
+
+def project(value, stored, kind):
+    """A value of a file's Arrow type as a reader returns it: nested fields are matched by their ids."""
+    if value is None:
+        return None
+    if isinstance(kind, str):
+        return pa.scalar(value, stored).cast(arrow_type(kind)).as_py()
+    if kind["type"] == "list":
+        assert field_id(stored.value_field) == kind["element-id"]
+        return [project(item, stored.value_type, kind["element"]) for item in value]
+    if kind["type"] == "map":
+        assert field_id(stored.key_field) == kind["key-id"]
+        assert field_id(stored.item_field) == kind["value-id"]
+        return [(key, project(item, stored.item_type, kind["value"])) for key, item in value]
+    found = {field_id(field): field for field in stored}
+    result = dict.fromkeys(field["name"] for field in kind["fields"])
+    for field in kind["fields"]:
+        if old := found.get(field["id"]):
+            result[field["name"]] = project(value[old.name], old.type, field["type"])
+    return result
 
 
 def check_statistics(entry, field, column):
@@ -200,13 +225,16 @@ class Table:
         for field in fields:
             column = pa.nulls(len(rows))
             if stored := found.get(field["id"]):
-                assert file_ids(stored)[1:] == nested_ids(field["type"])
+                assert set(file_ids(stored)[1:]) <= set(nested_ids(field["type"]))
                 if pa.types.is_timestamp(stored.type):  # a cast would hide a wrong zone
                     assert stored.type == arrow_type(field["type"])
                 column = rows[stored.name].cast(arrow_type(field["type"]) or stored.type)
             assert not (field["required"] and (stored is None or stored.nullable))
             check_statistics(entry, field, column)
-            yield column.to_pylist()
+            values = column.to_pylist()
+            if stored and not isinstance(field["type"], str):
+                values = [project(value, stored.type, field["type"]) for value in values]
+            yield values
 
     def read(self, version):
         """As canonical()."""

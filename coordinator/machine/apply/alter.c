@@ -125,7 +125,9 @@ int apply_alter_columns(struct state *state, const struct command_alter_schema *
         return err;
     result->table = table->id;
     table_draft_schema(table, &table->schema, &draft);
-    int applied = schema_change_apply(&command->change, state_wall_us(state), &draft, &result->msg);
+    int applied =
+        schema_change_apply(&command->change, state_wall_us(state),
+                            state_has(state, FEATURE_NESTED_CHANGES), &draft, &result->msg);
     TG_CHECK_MEMORY(applied != TG_NOMEM);
     record_ttl_zone(state, table, &command->change.ttl, &draft);
     if (applied > 0)

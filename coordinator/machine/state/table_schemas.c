@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/catalog/column_time.h"
 #include "common/catalog/row_ttl.h"
+#include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
 
 enum { HISTORY_BYTES_MAX = 32 * 1024 * 1024, RECOVERY_SKIPPED_IDS = 256 };
@@ -42,7 +43,9 @@ static int widen_to_fit(struct schema_column *column, const struct past_schema *
     column->nullable |= at >= 0 ? past->schema.columns[at].nullable : !column->has_initial;
     if (at < 0)
         return 0;
-    if (type_join(past->schema.columns[at].type, column->type, &joined))
+    const struct schema_column *old = &past->schema.columns[at];
+    column->is_reshaped |= !type_tree_equal(old->tree, column->tree);
+    if (type_join(old->type, column->type, &joined) && type_tree_join(column->tree, old->tree))
         return schema_widen_column(column, joined);
     return tg_fail(msg, TG_INVALID,
                    "column '%s' has incompatible types before and after version %" PRIu64
@@ -207,10 +210,18 @@ bool table_restore_narrows(const struct table *table, version_t version)
         int at = schema_find_id(current, column->id);
 
         if (at < 0 || !type_equal(column->type, current->columns[at].type) ||
+            !type_tree_equal(column->tree, current->columns[at].tree) ||
             column->nullable != current->columns[at].nullable)
             return true;
     }
     return false;
+}
+
+/* Whether `wide` can hold every value of `narrow`. */
+static bool column_holds(const struct schema_column *wide, const struct schema_column *narrow)
+{
+    return type_widens(narrow->type, wide->type) &&
+           type_tree_widens(narrow->tree, wide->tree, NULL) && narrow->nullable <= wide->nullable;
 }
 
 bool table_schema_holds(const struct table *table, version_t version)
@@ -221,9 +232,7 @@ bool table_schema_holds(const struct table *table, version_t version)
         const struct schema_column *column = &table->schema.columns[i];
         const int at = schema_find_id(past, column->id);
 
-        if (at < 0 ? column->id < past->next_column_id
-                   : !type_widens(past->columns[at].type, column->type) ||
-                         past->columns[at].nullable > column->nullable)
+        if (at < 0 ? column->id < past->next_column_id : !column_holds(column, &past->columns[at]))
             return false;
     }
     return true;
@@ -275,8 +284,7 @@ static bool note_wider_types(const struct schema *schema, struct column_use *use
         struct column_use *use = &uses[column->id];
 
         if (use->stored && use->dropped &&
-            (use->widest == NULL || !type_widens(column->type, use->widest->type) ||
-             column->nullable > use->widest->nullable)) {
+            (use->widest == NULL || !column_holds(use->widest, column))) {
             use->widest = column;
             wider = true;
         }

@@ -137,6 +137,13 @@ static uint64_t mix(uint64_t hash, const void *data, size_t len)
     return checksum64_named(&hash, sizeof hash, data, len);
 }
 
+static uint64_t mix_type(uint64_t hash, struct column_type type)
+{
+    const uint32_t parts[] = {type.kind, type.precision, type.scale, type.length};
+
+    return mix(hash, parts, sizeof parts);
+}
+
 uint64_t index_fingerprint(const struct index_def *index, const struct schema *schema)
 {
     uint64_t hash = mix(2 * SUMMARY_FORMAT + (index->method == INDEX_MINMAX), index->terms,
@@ -149,10 +156,14 @@ uint64_t index_fingerprint(const struct index_def *index, const struct schema *s
     for (uint32_t i = 0; i < index->column_count; i++) {
         const struct schema_column *column =
             &schema->columns[schema_find_id(schema, index->columns[i])];
-        const uint32_t type[] = {column->type.kind, column->type.precision, column->type.scale,
-                                 column->type.length};
 
-        hash = mix(hash, type, sizeof type);
+        hash = mix_type(hash, column->type);
+        for (uint32_t at = 1; column->is_reshaped && at < column->tree_size; at++) {
+            const struct type_node *node = &column->tree[at];
+
+            hash = mix(mix_type(hash, node->type), &node->size, sizeof node->size);
+            hash = mix(hash, node->name, strlen(node->name));
+        }
         if (declared_type_is_time(column)) /* it compares differently than its text */
             hash = mix(hash, "time", strlen("time"));
         if (declared_type_is_uuid(column))

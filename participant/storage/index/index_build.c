@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/knob.h"
 #include "common/base/memory_account.h"
+#include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
 #include "participant/storage/index/block_summary.h"
 #include "participant/storage/rowset/run_cursor.h"
@@ -22,6 +23,7 @@ enum { MEMORY_GUARANTEED = 32 * 1024 * 1024, MEMORY_WAIT_MS = 10000 };
 /* ---- One index of one rowset ---- */
 
 struct summarizer {
+    const struct schema *schema;
     const struct index_def *index;
     struct schema_program program;
     uint32_t term_count;
@@ -42,6 +44,13 @@ static int summarize(struct summarizer *s, uint32_t block, struct buf *out, stru
         err = run_cursor_fill(&s->run, s->decoder, msg);
     if (err == 0)
         err = run_cursor_expand(&s->run, DEFAULTS_BYTES_MAX);
+    for (uint32_t i = 0; i < s->program.id_count && err == 0; i++) {
+        const struct schema_column *column =
+            &s->schema->columns[schema_find_id(s->schema, s->program.ids[i])];
+
+        if (column->is_reshaped)
+            err = vector_reshape(&s->run.vectors[i], 0, column->tree);
+    }
     if (err != 0)
         return err;
     buf_clear(out);
@@ -95,7 +104,7 @@ static int build_group(struct index_build *build, const struct schema *schema,
                                                              .wait_ms = MEMORY_WAIT_MS,
                                                              .stop = {build->stop}});
     struct memory_account *outer = memory_account_enter(account);
-    struct summarizer s = {.index = index, .decoder = block_decoder_open()};
+    struct summarizer s = {.schema = schema, .index = index, .decoder = block_decoder_open()};
     struct run_column *columns = tg_must_calloc(schema->column_count, sizeof *columns);
     struct run_plan plan = {.columns = columns};
     schema_program_open(&s.program, schema, &(struct expr_env){0});

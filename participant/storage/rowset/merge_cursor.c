@@ -18,6 +18,7 @@
 #include "common/base/knob.h"
 #include "common/base/search.h"
 #include "common/catalog/row_key.h"
+#include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
 #include "participant/storage/rowset/merge_internal.h"
 
@@ -812,6 +813,22 @@ static int return_sums(struct merge_sum *sum, struct vector *out, struct tg_errm
     return err;
 }
 
+/* Reshapes the last `rows` values, which the batch has appended. */
+static int reshape(const struct schema_column *column, struct vector *out, uint32_t rows,
+                   struct tg_errmsg *msg)
+{
+    const int err = vector_reshape(out, out->rows - rows, column->tree);
+
+    if (err == TG_TOO_LARGE || err == TG_LIMIT)
+        return tg_fail(msg, TG_INVALID,
+                       "could not read column '%s': its values are too large with the fields that "
+                       "were added; read a version from before that change, or other columns",
+                       column->name);
+    return err == 0 ? 0
+                    : tg_fail(msg, err, "could not read column '%s': %s", column->name,
+                              tg_strerror(err));
+}
+
 int merge_cursor_next(struct merge_cursor *c, uint32_t max, struct vector *out,
                       struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
@@ -826,6 +843,8 @@ int merge_cursor_next(struct merge_cursor *c, uint32_t max, struct vector *out,
     swap_sums(c, out);
     for (uint32_t i = 0; i < c->sum_count && err == 0; i++)
         err = return_sums(&c->sums[i], &out[c->sums[i].output], msg);
+    for (uint32_t i = 0; i < c->reshaped_count && err == 0; i++)
+        err = reshape(c->reshaped[i].column, &out[c->reshaped[i].output], *rows, msg);
     if (err != 0)
         c->span_count = 0;
     TG_CHECK(*rows <= max);

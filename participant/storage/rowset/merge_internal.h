@@ -27,6 +27,12 @@ struct merge_sum {
     struct vector values;
 };
 
+/* An output column whose stored values may have an earlier nested type. */
+struct merge_reshaped {
+    uint32_t output; /* index among the output columns */
+    const struct schema_column *column;
+};
+
 struct merge_cursor {
     struct store *store;
     tablet_id tablet;
@@ -38,6 +44,8 @@ struct merge_cursor {
     int delete_sign;            /* index in `columns`; -1 if deletes are not applied */
     uint32_t sum_count;
     struct merge_sum *sums;
+    uint32_t reshaped_count;
+    struct merge_reshaped *reshaped;
     uint32_t input_count;
     struct merge_input *inputs;
     struct block_decoder *decoder;

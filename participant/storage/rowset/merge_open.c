@@ -71,6 +71,14 @@ static int plan_sum(struct merge_cursor *c, uint32_t output, const struct schema
     return sum->wide.initial.err != 0 ? TG_NOMEM : schema_widen_column(&sum->wide, planned->type);
 }
 
+static void plan_reshaping(struct merge_cursor *c, uint32_t output,
+                           const struct schema_column *column)
+{
+    if (c->reshaped == NULL)
+        c->reshaped = tg_must_calloc(c->options.column_count, sizeof *c->reshaped);
+    c->reshaped[c->reshaped_count++] = (struct merge_reshaped){output, column};
+}
+
 static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
 {
     const struct schema *schema = c->options.schema;
@@ -98,6 +106,8 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
         c->wanted[i] = add_column(c, c->options.columns[i], schema_stored_type(schema, at));
         if (at < schema->column_count && schema->columns[at].has_initial)
             c->columns[c->wanted[i]].initial = &schema->columns[at].initial;
+        if (at < schema->column_count && schema->columns[at].is_reshaped)
+            plan_reshaping(c, i, &schema->columns[at]);
         if (c->options.merge && at < schema->column_count && schema->columns[at].rule == RULE_SUM &&
             type_is_exact_number(schema->columns[at].type) &&
             plan_sum(c, i, &schema->columns[at]) != 0)
@@ -499,6 +509,7 @@ void merge_cursor_close(struct merge_cursor *c)
         buf_close(&c->sums[i].wide.initial);
     }
     free(c->sums);
+    free(c->reshaped);
     free(c->image.values);
     free(c->loaded);
     buf_close(&c->image_key);

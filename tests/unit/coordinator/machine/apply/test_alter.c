@@ -15,14 +15,25 @@
 
 static struct state_builder b;
 
-static int setup(void **state)
+static int setup_at(uint32_t feature_level)
 {
-    (void)state;
-    state_builder_init(&b);
+    state_builder_init_at(&b, feature_level);
     state_builder_participants(&b, 1, 1);
     state_builder_db(&b, "d");
     return state_builder_table(
         &b, &(struct state_builder_table){.db = "d", .table = "t", .buckets = 1, .replication = 1});
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    return setup_at(FEATURE_LEVEL_MAX);
+}
+
+static int setup_level_3(void **state)
+{
+    (void)state;
+    return setup_at(FEATURE_NESTED_CHANGES - 1);
 }
 
 static int teardown(void **state)
@@ -101,7 +112,20 @@ static void test_refused_changes(void **state)
         {"ADD COLUMN c INT, MODIFY COLUMN c DECIMAL(10,1)", "Can not change"},
         {"ADD COLUMN c DECIMAL(5,2), MODIFY COLUMN c DECIMAL(9,1)", "Can not change"},
         {"ADD COLUMN c DATETIME(3), MODIFY COLUMN c DATETIME", "Can not change"},
-        {"ADD COLUMN c ARRAY<INT>, MODIFY COLUMN c ARRAY<DATE>", "Can not change"}};
+        {"ADD COLUMN c ARRAY<INT>, MODIFY COLUMN c ARRAY<DATE>", "an element of column 'c' can"},
+        {"ADD COLUMN c DECIMAL(18,1), MODIFY COLUMN c DECIMAL(18,2)", "use DECIMAL(19,2),"},
+        {"ADD COLUMN c BIGINT, MODIFY COLUMN c DECIMAL(18,2)", "use DECIMAL(21,2),"},
+        {"ADD COLUMN c DECIMAL(5,0), MODIFY COLUMN c INT", "use DECIMAL(10,0),"},
+        {"ADD COLUMN c CHAR(9), MODIFY COLUMN c VARCHAR(5)", "use VARCHAR(9),"},
+        {"ADD COLUMN c DECIMAL(38,1), MODIFY COLUMN c DECIMAL(38,2)", "more than the 38 digits"},
+        {"ADD COLUMN c BIGINT, MODIFY COLUMN c INT", "keep its type"},
+        {"ADD COLUMN c STRUCT<p:DECIMAL(9,1)>, MODIFY COLUMN c STRUCT<p:DECIMAL(9,2)>",
+         "field 'p' of column 'c' can only get a wider type; use DECIMAL(10,2),"},
+        {"ADD COLUMN c STRUCT<p:INT>, MODIFY COLUMN c STRUCT<q:INT,p:INT>",
+         "'p' of column 'c' must"},
+        {"ADD COLUMN c STRUCT<p:INT,q:INT>, MODIFY COLUMN c STRUCT<p:INT>",
+         "'q' of column 'c' must"},
+        {"ADD COLUMN c MAP<INT,INT>, MODIFY COLUMN c MAP<BIGINT,INT>", "the type of its keys"}};
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
@@ -249,6 +273,20 @@ static void test_binary_column_needs_level_2(void **state)
     statement_close(&stmt);
 }
 
+/* 0.3.0 refuses these entries, even the one that leaves no nested column. */
+static void test_nested_change_needs_level_4(void **state)
+{
+    static const char *const cases[] = {
+        "ADD COLUMN c STRUCT<p:INT>, MODIFY COLUMN c STRUCT<p:INT,q:INT>",
+        "ADD COLUMN d ARRAY<INT>, MODIFY COLUMN d ARRAY<BIGINT>, DROP COLUMN d"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        assert_int_equal(alter(cases[i]), TG_UNSUPPORTED);
+        assert_non_null(strstr(b.last.msg.text, "needs feature level 4"));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -259,6 +297,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_steps_take_effect_in_order_or_not_at_all, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_binary_column_needs_level_2, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_nested_change_needs_level_4, setup_level_3, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
