@@ -138,6 +138,7 @@ static const char *flag_of_other_form(const struct load_flags *f)
     } flags[] = {{"create", o->create},
                  {"check", o->checks.count > 0},
                  {"if-unchanged", o->if_unchanged},
+                 {"evolve", o->evolve},
                  {"key", o->key != NULL},
                  {"dry-run", o->dry_run},
                  {"strict", o->strict},
@@ -287,6 +288,8 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
                                       "tidegate txn commit instead");
     if (f->txn != NULL)
         return cli_usage_error(usage, "--txn needs --raw");
+    if (f->files.evolve && (survey->own_columns || survey->ignore_unknown))
+        return cli_usage_error(usage, "--evolve excludes --columns and --ignore-unknown");
     if (f->files.create ? f->columns != NULL : f->files.key != NULL)
         return cli_usage_error(usage, "--create is required with --key, and excludes --columns");
     if (f->files.label != NULL && !txn_label_is_valid(f->files.label))
@@ -406,6 +409,8 @@ int cli_load(int argc, char **argv)
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(f.connect),
         {"create", 0, CLI_BOOL, &o->create, 0, NULL, "create a missing table from the files"},
+        {"evolve", 0, CLI_BOOL, &o->evolve, 0, NULL,
+         "first add columns and fields, and widen types"},
         {"key", 0, CLI_TEXT, &o->key, 0, "A,B", "with --create: make it a UNIQUE table"},
         {"dry-run", 'n', CLI_BOOL, &o->dry_run, 0, NULL, "only print what was detected"},
         {"label", 'l', CLI_TEXT, &o->label, 0, "TEXT", "label (default: derived from the files)"},

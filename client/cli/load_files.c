@@ -23,6 +23,7 @@
 #include "formats/text/load_options.h"
 
 enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
+enum { EVOLVE_ATTEMPTS = 16 };       /* each one that fails has lost to another change */
 
 struct file_load {
     const struct load_files_options *options;
@@ -36,6 +37,8 @@ struct file_load {
     char label[LABEL_BYTES];
     uint64_t created_us;         /* of the table */
     char table_zone[NAME_BYTES]; /* "" if it has none, or the user chose a zone */
+    struct evolution evolution;
+    bool is_overtaken; /* with --evolve: someone else has created or altered the table meanwhile */
 };
 
 static atomic_bool interrupted;
@@ -76,16 +79,19 @@ static bool is_named_parquet(const char *path)
     return extension != NULL && ascii_equal_nocase(slice_str(extension), ".parquet");
 }
 
-static int examine(struct file_load *job, const char *path)
+/* A file stays open for a later attempt, because standard input cannot be opened again. */
+static int examine(struct file_load *job, size_t index, const char *path)
 {
-    struct upload *upload = &job->uploads[job->count++];
+    struct upload *upload = &job->uploads[index];
     struct tg_errmsg *msg = &job->destination.msg;
     struct detection found = {0};
     struct input_pass pass;
     uint8_t start[16];
     size_t len = 0;
-    int err = input_file_open(&upload->file, path, msg);
+    int err = index < job->count ? 0 : input_file_open(&upload->file, path, msg);
 
+    job->count = MAX(job->count, index + 1);
+    buf_close(&upload->headers);
     input_pass_open(&pass, &upload->file);
     if (err == 0)
         err = pass.source.read(&pass.source, start, sizeof start, UINT64_MAX, &len, msg);
@@ -101,7 +107,7 @@ static int examine(struct file_load *job, const char *path)
     upload->headers = found.headers;
     job->has_csv |= found.is_csv;
     job->used_encoding |= found.used_encoding;
-    for (size_t i = 0; err == 0 && i + 1 < job->count; i++)
+    for (size_t i = 0; err == 0 && i < index; i++)
         if (strcmp(job->uploads[i].file.path, path) == 0)
             err = tg_fail(msg, TG_INVALID, "it is named twice");
     if (err == 0 && found.repeated_key[0] != '\0') {
@@ -153,19 +159,55 @@ static void warn_of_unused_flags(const struct file_load *job)
 
 /* Whether DATETIME holds a time with an offset depends on the zone, which may repeat an hour. A zone
  * that only the server knows is taken for UTC; the load then reports any value that it changes. */
+static int open_zone(struct file_load *job)
+{
+    const char *given = job->table_zone[0] != '\0' ? job->table_zone : job->options->zone;
+    char zone[NAME_BYTES] = "";
+    const int err = given != NULL ? 0 : destination_cluster_zone(&job->destination, zone);
+
+    if (err == 0 && time_zone_open(given != NULL ? given : zone, &job->zone) == 0)
+        job->survey.zone = &job->zone;
+    return err;
+}
+
 static int prepare_new_table(struct file_load *job)
 {
     struct destination *d = &job->destination;
-    const char *given = job->options->zone;
-    char zone[NAME_BYTES] = "";
 
     if (!job->options->create)
         return tg_fail(&d->msg, TG_NOT_FOUND,
                        "table %s.%s does not exist; add --create to create it", d->db, d->table);
-    int err = given != NULL ? 0 : destination_cluster_zone(d, zone);
-    if (err == 0 && time_zone_open(given != NULL ? given : zone, &job->zone) == 0)
-        job->survey.zone = &job->zone;
     job->columns.inferred = true;
+    return open_zone(job);
+}
+
+static int fail_overtaken(struct file_load *job)
+{
+    struct destination *d = &job->destination;
+
+    job->is_overtaken = true;
+    return tg_fail(&d->msg, TG_ALTERED,
+                   "nothing was loaded, because others kept changing the columns of table %s.%s; "
+                   "run the same command again",
+                   d->db, d->table);
+}
+
+static int prepare_evolution(struct file_load *job)
+{
+    struct buf definition = BUF_INIT;
+    int err = open_zone(job);
+
+    job->evolution.growth =
+        (struct growth){.zone = job->survey.zone,
+                        .keeps_markers = job->options->strict,
+                        .allows_misfits = job->survey.skips_bad_rows || job->options->lenient,
+                        .allows_rounding = job->options->allow_rounding};
+    job->survey.evolution = &job->evolution;
+    if (err == 0)
+        err = destination_show_create(&job->destination, &definition);
+    if (err == 0 && !evolution_open(&job->evolution, &job->columns, buf_cstr(&definition)))
+        err = fail_overtaken(job);
+    buf_close(&definition);
     return err;
 }
 
@@ -184,7 +226,7 @@ static int prepare_existing_table(struct file_load *job)
     int err = destination_definition(d, job->table_zone, &job->columns.reordered);
     if (options->zone != NULL) /* otherwise the table's; in another zone, rows could expire early */
         job->table_zone[0] = '\0';
-    return err;
+    return err == 0 && options->evolve ? prepare_evolution(job) : err;
 }
 
 /* Next to 2,50, the number 1.200 may be 1200. */
@@ -203,7 +245,8 @@ static void keep_grouped_numbers(struct column_list *columns)
                     columns->names[i]);
 }
 
-static void warn_of_nested_instants(const struct file_load *job)
+/* `zone` is that of the load if the user gave none. */
+static void warn_of_nested_instants(const struct file_load *job, const char *zone)
 {
     for (uint32_t i = 0; i < job->columns.count; i++)
         if (job->columns.types[i].has_nested_instants)
@@ -211,7 +254,7 @@ static void warn_of_nested_instants(const struct file_load *job)
                 stderr,
                 "warning: the timestamps within column %s lose their zone, because nested types "
                 "have no TIMESTAMP; they are stored, read and exported as local times of %s\n",
-                job->columns.names[i], job->options->zone != NULL ? job->options->zone : "UTC");
+                job->columns.names[i], job->options->zone != NULL ? job->options->zone : zone);
 }
 
 static void print_properties(struct file_load *job, struct buf *statement)
@@ -239,7 +282,7 @@ static int create_table(struct file_load *job)
                        "with --key",
                        options->db, options->table);
     keep_grouped_numbers(&job->columns);
-    warn_of_nested_instants(job);
+    warn_of_nested_instants(job, "UTC");
     buf_append_str(&statement, "CREATE TABLE ");
     ascii_backquote(options->db, &statement);
     buf_append_u8(&statement, '.');
@@ -251,6 +294,7 @@ static int create_table(struct file_load *job)
     TG_CHECK_MEMORY(text != NULL);
     if (err == 0 && !options->dry_run)
         err = destination_create(&job->destination, text);
+    job->is_overtaken = err != 0 && options->evolve && msg->cause == CAUSE_TABLE_EXISTS;
     if (err == 0 && (!options->quiet || options->dry_run))
         printf("%s;\n", text);
     buf_close(&statement);
@@ -327,6 +371,65 @@ static int for_file_labels(struct file_load *job, int (*step)(struct destination
     free(labels);
     job->destination.msg = d.msg;
     return err == TG_EXISTS ? 0 : err;
+}
+
+/* Fails unless the table has the columns and types with which the files were examined. */
+static int check_not_overtaken(struct file_load *job)
+{
+    struct buf definition = BUF_INIT;
+    int err = destination_show_create(&job->destination, &definition);
+
+    if (err == 0 && !evolution_refresh(&job->evolution, &job->columns, buf_cstr(&definition)))
+        err = fail_overtaken(job);
+    buf_close(&definition);
+    return err;
+}
+
+/* Makes all changes in one statement, so that the server makes all of them or none. If another command
+ * alters the table first, the statement can only add to that or be refused: the server never narrows. */
+static int alter_table(struct file_load *job)
+{
+    struct destination *d = &job->destination;
+    struct buf statement = BUF_INIT;
+
+    keep_grouped_numbers(&job->columns);
+    warn_of_nested_instants(job, "the table's zone");
+    buf_append_str(&statement, "ALTER TABLE ");
+    ascii_backquote(d->db, &statement);
+    buf_append_u8(&statement, '.');
+    ascii_backquote(d->table, &statement);
+    const size_t clauses_at = statement.len;
+    int err = evolution_print(&job->evolution, &job->columns, &statement, &d->msg);
+    const char *text = buf_cstr(&statement);
+    const bool has_changes = err == 0 && statement.len > clauses_at;
+
+    TG_CHECK_MEMORY(text != NULL);
+    if (has_changes && !job->options->dry_run)
+        err = destination_alter(d, text);
+    if (has_changes && err == 0)
+        printf("%s;\n", text);
+    fflush(stdout);
+    buf_close(&statement);
+    return err;
+}
+
+/* Leaves the table alone if the input is not going to be loaded, because its label is used. */
+static int evolve_table(struct file_load *job)
+{
+    struct destination *d = &job->destination;
+    int err = 0;
+
+    if (!job->options->dry_run && (err = destination_check_unused(d)) == 0)
+        err = for_file_labels(job, destination_check_unused);
+    if (err != 0 || (err = check_not_overtaken(job)) != 0)
+        return err == TG_EXISTS ? 0 : err;
+    if ((err = alter_table(job)) == 0)
+        return 0;
+    const struct tg_errmsg reason = d->msg;
+    if (check_not_overtaken(job) == TG_ALTERED)
+        return TG_ALTERED;
+    return tg_fail(&d->msg, err, "could not evolve table %s.%s, so nothing was loaded: %s", d->db,
+                   d->table, reason.text);
 }
 
 static bool on_progress(void *data, uint64_t sent)
@@ -567,7 +670,7 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
     if (err == 0 || err == TG_NOT_FOUND)
         err = err == 0 ? prepare_existing_table(job) : prepare_new_table(job);
     for (size_t i = 0; err == 0 && i < count; i++)
-        err = examine(job, paths[i]);
+        err = examine(job, i, paths[i]);
     fflush(stdout);
     if (err == 0)
         warn_of_unused_flags(job);
@@ -576,7 +679,11 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
     if (err == 0 && job->table_zone[0] != '\0' && !options->quiet)
         printf("Using the table's time zone, %s.\n", job->table_zone);
     fflush(stdout);
-    if (err != 0 || options->dry_run || (d->label == NULL && (err = derive_label(job)) != 0))
+    if (err == 0 && !options->dry_run && d->label == NULL)
+        err = derive_label(job);
+    if (err == 0 && job->survey.evolution != NULL)
+        err = evolve_table(job);
+    if (err != 0 || options->dry_run)
         return err;
     if (options->checks.count > 0 && (err = load_check_free_label(d, options->label == NULL)) != 0)
         return err;
@@ -597,6 +704,34 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
     return 0;
 }
 
+/* Discards what an attempt has learned about the table. The files stay open. */
+static void reset_table(struct file_load *job)
+{
+    column_list_close(&job->columns);
+    memset(&job->columns, 0, sizeof job->columns);
+    evolution_close(&job->evolution);
+    if (job->survey.zone != NULL)
+        time_zone_close(&job->zone);
+    job->survey = job->options->survey;
+    job->destination.label = job->options->label;
+    job->table_zone[0] = '\0';
+    job->is_overtaken = false;
+}
+
+static int run_attempts(struct file_load *job, const char *const *paths, size_t count)
+{
+    for (unsigned attempt = 1;; attempt++) {
+        const int err = run_job(job, paths, count);
+        const bool repeats = job->is_overtaken && attempt < EVOLVE_ATTEMPTS;
+
+        reset_table(job);
+        if (!repeats)
+            return err;
+        if (!job->options->quiet)
+            printf("The table has changed meanwhile, so the files are examined again.\n");
+    }
+}
+
 int load_files(const struct load_files_options *options, const char *const *paths, size_t count)
 {
     struct file_load job = {
@@ -611,7 +746,7 @@ int load_files(const struct load_files_options *options, const char *const *path
 
     if (err == 0) {
         client_choose_address(job.destination.client);
-        err = run_job(&job, paths, count);
+        err = run_attempts(&job, paths, count);
     }
     for (size_t i = 0; i < job.count; i++) {
         input_file_close(&job.uploads[i].file);
@@ -619,9 +754,6 @@ int load_files(const struct load_files_options *options, const char *const *path
         json_doc_close(job.uploads[i].response);
     }
     free(job.uploads);
-    column_list_close(&job.columns);
-    if (job.survey.zone != NULL)
-        time_zone_close(&job.zone);
     client_close(job.destination.client);
     return err == 0 ? CLI_OK : cli_failed(&job.destination.msg);
 }

@@ -20,6 +20,7 @@ struct load_files_options {
     struct string_list checks; /* queries that must return no row before the commit */
     bool if_unchanged; /* with `checks`: the table must not change between them and the commit */
     uint64_t parallel;
+    bool evolve;
     bool create, dry_run, strict, two_phase, quiet;
     bool is_partial;     /* `headers` ask for a partial update */
     bool overwrites;     /* for an overwrite */

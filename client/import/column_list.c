@@ -11,8 +11,11 @@
 #include "common/base/check.h"
 #include "common/base/utf8.h"
 #include "common/catalog/schema.h"
+#include "common/types/type_widen.h"
 
 #define HIDDEN_PREFIX "__DORIS_"
+
+enum { INTEGER_KEY_VALUES_MIN = 1000 }; /* see may_need_fraction */
 
 void column_list_close(struct column_list *list)
 {
@@ -173,7 +176,32 @@ bool column_list_has_key(const struct column_list *list, const char *key)
            memchr(is_key, 0, list->unique_keys) == NULL;
 }
 
-/* The first column that keeps its type as a key, apart from STRING becoming VARCHAR; or list->count. */
+/* Whether the name is "id", or ends in it as order_id and orderId do. */
+static bool is_named_id(const char *name)
+{
+    const size_t len = strlen(name);
+
+    if (len < 2 || !ascii_equal_nocase(slice_str(name + len - 2), "id"))
+        return false;
+    const unsigned char before = len > 2 ? (unsigned char)name[len - 3] : '_';
+    return !isalpha(before) || (islower(before) && name[len - 2] == 'I');
+}
+
+/* Whether later files may need more digits after the point, which a key cannot get. A few integers do not
+ * show that a column has only integers: 10 may be a price. */
+static bool may_need_fraction(const struct column_list *list, uint32_t index,
+                              struct column_type type)
+{
+    const struct type_guess *guess = &list->types[index];
+
+    if (guess->declared.kind != 0 || !type_is_exact_number(type))
+        return false;
+    return type.kind == TYPE_DECIMAL ||
+           (guess->values < INTEGER_KEY_VALUES_MIN && !is_named_id(list->names[index]));
+}
+
+/* The first column that keeps its type as a key, apart from STRING becoming VARCHAR. Returns list->count if
+ * there is none, or if that column may have to widen. */
 static uint32_t sort_column(const struct column_list *list, bool keep_markers)
 {
     for (uint32_t i = 0; i < list->count; i++) {
@@ -183,7 +211,7 @@ static uint32_t sort_column(const struct column_list *list, bool keep_markers)
             type_guess_choose(&list->types[i], ROLE_SORT_KEY, keep_markers, &key, NULL) != 0)
             continue;
         if (key.kind == value.kind || value.kind == TYPE_STRING)
-            return i;
+            return may_need_fraction(list, i, key) ? list->count : i;
     }
     return list->count;
 }
@@ -214,6 +242,27 @@ bool column_list_has_instants(const struct column_list *list)
     return false;
 }
 
+int column_list_print_column(const struct column_list *list, uint32_t column, enum column_role role,
+                             bool keep_markers, struct buf *out, struct tg_errmsg *msg)
+{
+    struct column_type type;
+    const int err = type_guess_choose(&list->types[column], role, keep_markers, &type, msg);
+
+    if (err != 0)
+        return err;
+    ascii_backquote(list->names[column], out);
+    buf_append_u8(out, ' ');
+    if (type_is_nested(type))
+        buf_append_str(out, list->declared[column]);
+    else if (type.kind == TYPE_DATETIME && type_guess_is_instant(&list->types[column]))
+        column_print_timestamp(type.scale, out);
+    else
+        type_print_name(type, out);
+    if (list->comments[column] != NULL)
+        print_comment(list->comments[column], out);
+    return 0;
+}
+
 int column_list_print_definition(const struct column_list *list, const char *key, bool keep_markers,
                                  struct buf *out, struct tg_errmsg *msg)
 {
@@ -235,24 +284,13 @@ int column_list_print_definition(const struct column_list *list, const char *key
             order[next++] = i;
     for (uint32_t i = 0; i < list->count; i++) {
         const uint32_t column = order[i];
-        struct column_type type;
 
-        if (type_guess_choose(&list->types[column], is_key[column] ? key_role : ROLE_VALUE,
-                              keep_markers, &type, msg) != 0)
+        buf_append_str(out, i == 0 ? " (\n    " : ",\n    ");
+        if (column_list_print_column(list, column, is_key[column] ? key_role : ROLE_VALUE,
+                                     keep_markers, out, msg) != 0)
             return tg_wrap(msg, TG_INVALID,
                            "column \"%s\" needs a type that you choose with CREATE TABLE",
                            list->names[column]);
-        buf_append_str(out, i == 0 ? " (\n    " : ",\n    ");
-        ascii_backquote(list->names[column], out);
-        buf_append_u8(out, ' ');
-        if (type_is_nested(type))
-            buf_append_str(out, list->declared[column]);
-        else if (type.kind == TYPE_DATETIME && type_guess_is_instant(&list->types[column]))
-            column_print_timestamp(type.scale, out);
-        else
-            type_print_name(type, out);
-        if (list->comments[column] != NULL)
-            print_comment(list->comments[column], out);
         reordered |= column != i;
     }
     buf_printf(out, "\n) %s KEY(", key != NULL ? "UNIQUE" : "DUPLICATE");

@@ -22,6 +22,7 @@ struct column_list {
     char names[COLUMNS_MAX][NAME_BYTES];
     char *comments[COLUMNS_MAX]; /* owned; NULL for none */
     char *declared[COLUMNS_MAX]; /* likewise; the whole type in a file's schema, as SQL */
+    bool is_key[COLUMNS_MAX];    /* of an existing table */
     struct type_guess types[COLUMNS_MAX];
 };
 
@@ -43,6 +44,9 @@ void column_print_timestamp(unsigned scale, struct buf *out);
 /* Whether an inferred table gets instants, in a TIMESTAMP or within a nested type. It must then be
  * created in UTC, because a zone with daylight saving time cannot store every instant. */
 bool column_list_has_instants(const struct column_list *list);
+/* Appends the name, the inferred type and the comment of a column. Fails as type_guess_choose does. */
+int column_list_print_column(const struct column_list *list, uint32_t column, enum column_role role,
+                             bool keep_markers, struct buf *out, struct tg_errmsg *msg);
 /* Appends the part of CREATE TABLE that follows the table's name. `key` is a comma-separated UNIQUE
  * key, or NULL for a DUPLICATE table. `keep_markers` is as for type_guess_choose. Errors: TG_INVALID. */
 int column_list_print_definition(const struct column_list *list, const char *key, bool keep_markers,

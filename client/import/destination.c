@@ -42,8 +42,10 @@ int destination_columns(struct destination *d, struct column_list *columns)
          err >= 0 && json_iter_element(&iter, &column);) {
         err = column_list_add(columns, json_value_text(json_value_get(column, "name")),
                               json_value_text(json_value_get(column, "comment")), &d->msg);
-        columns->unique_keys +=
-            is_unique && json_value_text(json_value_get(column, "aggregation_type")).len == 0;
+        const bool is_key = json_value_text(json_value_get(column, "aggregation_type")).len == 0;
+        if (err >= 0)
+            columns->is_key[err] = is_key;
+        columns->unique_keys += is_unique && is_key;
     }
     return err < 0 ? err : 0;
 }
@@ -93,10 +95,16 @@ static int query_table(struct destination *d, const char *statement, size_t colu
     return err;
 }
 
+int destination_show_create(struct destination *d, struct buf *text)
+{
+    buf_clear(text);
+    return query_table(d, "SHOW CREATE TABLE ", 1, text);
+}
+
 int destination_definition(struct destination *d, char zone[NAME_BYTES], bool *reordered)
 {
     struct buf text = BUF_INIT;
-    int err = query_table(d, "SHOW CREATE TABLE ", 1, &text);
+    int err = destination_show_create(d, &text);
 
     zone[0] = '\0';
     if (err == 0) {
@@ -151,6 +159,11 @@ int destination_create(struct destination *d, const char *statement)
     int err = run(d, buf_cstr(&database));
     buf_close(&database);
     return err != 0 ? err : run(d, statement);
+}
+
+int destination_alter(struct destination *d, const char *statement)
+{
+    return run(d, statement);
 }
 
 int destination_created_us(struct destination *d, uint64_t *created_us)

@@ -20,6 +20,8 @@ struct destination {
 
 /* Adds the table's columns. TG_NOT_FOUND if the table or its database does not exist. */
 int destination_columns(struct destination *destination, struct column_list *columns);
+/* Replaces `text` with the table's CREATE TABLE statement, terminated. */
+int destination_show_create(struct destination *destination, struct buf *text);
 /* The zone in which the table's row TTL or dynamic partitions read its times; "" without those.
  * Also whether it has the comment COLUMN_LIST_REORDERED. */
 int destination_definition(struct destination *destination, char zone[NAME_BYTES], bool *reordered);
@@ -28,6 +30,8 @@ int destination_cluster_zone(struct destination *destination, char zone[NAME_BYT
 int destination_count_rows(struct destination *destination, uint64_t *rows);
 /* Runs a CREATE TABLE statement, creating the database if destination_columns missed it. */
 int destination_create(struct destination *destination, const char *statement);
+/* Runs an ALTER TABLE statement that names the database. */
+int destination_alter(struct destination *destination, const char *statement);
 /* The creation time distinguishes the table from a dropped one of the same name. */
 int destination_created_us(struct destination *destination, uint64_t *created_us);
 /* Begins a transaction, first aborting one that an interrupted run left open under the label.

@@ -58,7 +58,7 @@ int survey_read(struct survey *s)
     s->checked -= MIN(s->checked, s->at);
     buf_consume(&s->text, s->at);
     s->at = 0;
-    if (s->text.len > CSV_ROW_BYTES_MAX)
+    if (!s->is_arrow && s->text.len > CSV_ROW_BYTES_MAX)
         return tg_fail(
             s->msg, TG_TOO_LARGE,
             "a row is longer than %d bytes; look for an unclosed quote, or use --quote ''",
@@ -136,6 +136,26 @@ static void name_ignored(struct survey *s, uint32_t field, struct slice given)
         snprintf(s->fields.names[field], NAME_BYTES, "(ignored %u)", field + 1);
 }
 
+bool survey_needs_values(const struct survey *s)
+{
+    return s->table->inferred || s->options->evolution != NULL;
+}
+
+bool survey_is_new_column(const struct survey *s, int column)
+{
+    const struct evolution *evolution = s->options->evolution;
+
+    return s->table->inferred || (evolution != NULL && column >= (int)evolution->count);
+}
+
+/* An evolving table gets no second column for a name that it has, perhaps in another case: the order of
+ * the fields would decide which of them continues the old column. */
+static bool gets_column(const struct survey *s, struct slice name)
+{
+    return s->table->inferred ||
+           (s->options->evolution != NULL && column_list_match(s->table, name, NULL) < 0);
+}
+
 static int link_field(struct survey *s, uint32_t field)
 {
     struct survey_fields *fields = &s->fields;
@@ -147,7 +167,7 @@ static int link_field(struct survey *s, uint32_t field)
     const int shown = (int)MIN(given.len, NAME_SHOWN_MAX);
     int target = column_list_match(s->table, given, fields->taken);
 
-    if (target < 0 && s->table->inferred && (target = add_column(s, field, given)) < 0)
+    if (target < 0 && gets_column(s, given) && (target = add_column(s, field, given)) < 0)
         return target;
     fields->targets[field] = target;
     if (target >= 0) {
@@ -163,8 +183,8 @@ static int link_field(struct survey *s, uint32_t field)
                        s->table->names[target]);
     if (!s->options->ignore_unknown)
         return tg_fail(s->msg, TG_INVALID,
-                       "the table has no column \"%.*s\"; add it with ALTER TABLE, map the fields "
-                       "with --columns, or use --ignore-unknown",
+                       "the table has no column \"%.*s\"; add it with --evolve or ALTER TABLE, "
+                       "map the fields with --columns, or use --ignore-unknown",
                        shown, (const char *)given.data);
     name_ignored(s, field, given);
     return 0;

@@ -3,7 +3,7 @@
 #ifndef TG_CLIENT_IMPORT_SURVEY_H
 #define TG_CLIENT_IMPORT_SURVEY_H
 
-#include "client/import/column_list.h"
+#include "client/import/evolution.h"
 #include "formats/text/load_source.h"
 
 enum first_line { FIRST_LINE_DETECT, FIRST_LINE_NAMES, FIRST_LINE_DATA, FIRST_LINE_SKIP };
@@ -21,6 +21,7 @@ struct survey_options {
     bool ignore_unknown;          /* skip fields that the table lacks */
     bool skips_bad_rows;          /* the user allows some */
     bool own_columns;             /* the user sends the header `columns` */
+    struct evolution *evolution;  /* of an existing table that is to fit the input, or NULL */
 };
 
 /* As the input names and orders them. */
@@ -43,6 +44,7 @@ struct survey {
     bool ended;       /* the window reaches the end of the input */
     uint64_t lines;   /* lines before the window */
     uint64_t offset;  /* bytes before the window */
+    bool is_arrow;    /* its reader limits the window */
     bool checks_utf8; /* survey_read calls survey_check_utf8 */
     size_t checked;   /* bytes of the window that have passed */
     uint64_t skip;    /* bytes at the start of the input that are not to be sent */
@@ -65,7 +67,12 @@ int survey_check_utf8(struct survey *survey);
 int survey_add_field(struct survey *survey, struct slice name);
 /* Valid until a field is added. */
 struct slice survey_field_name(const struct survey *survey, uint32_t field);
-/* Links each new field to its column, which it adds to an inferred table. Errors: TG_INVALID, TG_LIMIT. */
+/* Links each new field to its column, which it adds to an inferred or evolving table. Errors: TG_INVALID, TG_LIMIT. */
 int survey_link_fields(struct survey *survey);
+/* Whether the types of the table depend on the values of the input. */
+bool survey_needs_values(const struct survey *survey);
+/* Whether this column is new, so that its values go to its type_guess. Those of any other column go to the
+ * evolution, if there is one. */
+bool survey_is_new_column(const struct survey *survey, int column);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The server matches the columns by name, but would silently skip those that the table lacks. A new table
- * takes its types from the schema. */
+/* The server matches the columns by name, but would silently skip those that the table lacks. A new
+ * column takes its type from the schema. An evolving one widens only for values that need it, because
+ * writers such as pandas declare every integer as 64 bits. */
 #include "client/import/survey_arrow.h"
 
 #include <string.h>
@@ -93,6 +94,12 @@ static void print_type(const struct arrow_field *field, bool is_element, struct 
     buf_append_u8(out, '>');
 }
 
+static void note_nested_instants(const struct arrow_field *field, struct type_guess *guess)
+{
+    for (uint32_t i = 1; i < field->size; i++)
+        guess->has_nested_instants |= is_instant(&field[i]);
+}
+
 static int declare_type(struct survey *s, int column, const struct arrow_field *field)
 {
     char **declared = &s->table->declared[column];
@@ -112,13 +119,30 @@ static int declare_type(struct survey *s, int column, const struct arrow_field *
             s->table->names[column], buf_cstr(&text), *declared);
     s->table->types[column].declared = column_type_of(&field->value_type);
     s->table->types[column].is_declared_instant = is_instant(field);
-    for (uint32_t i = 1; i < field->size; i++)
-        s->table->types[column].has_nested_instants |= is_instant(&field[i]);
+    note_nested_instants(field, &s->table->types[column]);
     buf_close(&text);
     return err;
 }
 
-static int add_field(struct survey *s, const struct arrow_field *field, bool *has_unknown)
+/* Returns whether the values of the field decide if an existing column must widen. */
+static bool declare_existing(struct survey *s, int column, const struct arrow_field *field)
+{
+    struct buf text = BUF_INIT;
+
+    print_type(field, false, &text);
+    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+    const bool needs_values =
+        field->value_type.kind != ARROW_NULL &&
+        evolution_declare(s->options->evolution, (uint32_t)column, buf_cstr(&text));
+    if (s->options->evolution->columns[column].grown.is_changed)
+        note_nested_instants(field, &s->table->types[column]);
+    buf_close(&text);
+    return needs_values;
+}
+
+/* Sets needs_values[column] as declare_existing says. */
+static int add_field(struct survey *s, const struct arrow_field *field, bool *has_unknown,
+                     bool *needs_values)
 {
     const int index = survey_add_field(s, field->name);
     int err = index < 0 ? index : survey_link_fields(s);
@@ -133,16 +157,67 @@ static int add_field(struct survey *s, const struct arrow_field *field, bool *ha
                        "the name of column %d is repeated or not allowed in a table; rename it to "
                        "\"%s\" in the file",
                        index + 1, s->fields.names[index]);
-    return s->table->inferred ? declare_type(s, column, field) : 0;
+    if (survey_is_new_column(s, column))
+        return declare_type(s, column, field);
+    if (s->options->evolution != NULL)
+        needs_values[column] = declare_existing(s, column, field);
+    return 0;
+}
+
+/* A value that cannot be printed is left to the load, which reports its row. */
+static void add_values(struct survey *s, const struct arrow_field *field, uint64_t rows,
+                       uint32_t column)
+{
+    struct evolution *evolution = s->options->evolution;
+    const bool is_binary = evolution->columns[column].grown.type.kind == TYPE_VARBINARY;
+    struct buf text = BUF_INIT;
+
+    for (uint64_t row = 0; row < rows && evolution->growth.err == 0; row++) {
+        buf_clear(&text);
+        const int err = is_binary ? arrow_field_print_binary(field, row, &text)
+                                  : arrow_field_print(field, row, false, &text);
+        TG_CHECK_MEMORY(err != TG_NOMEM);
+        if (err == 0 && text.len > 0)
+            evolution_add_text(evolution, column, buf_slice(&text));
+    }
+    buf_close(&text);
+}
+
+/* Reads the messages after the schema, which ends at s->at. */
+static int read_batches(struct survey *s, struct arrow_reader *reader, const bool *needs_values)
+{
+    int err = 0;
+
+    while (err == 0 && (s->at < s->text.len || !s->ended)) {
+        size_t used;
+
+        err = arrow_reader_next(reader, slice_of(s->text.data + s->at, s->text.len - s->at), &used,
+                                s->msg);
+        TG_CHECK_MEMORY(err != TG_NOMEM);
+        if (err == TG_INCOMPLETE) {
+            err = s->ended ? tg_fail(s->msg, err, "the Arrow stream is truncated") : survey_read(s);
+            continue;
+        }
+        for (uint32_t i = 0; err == 0 && i < reader->field_count; i += reader->fields[i].size) {
+            const int column = column_list_find(s->table, reader->fields[i].name);
+
+            if (column >= 0 && needs_values[column])
+                add_values(s, &reader->fields[i], reader->rows, (uint32_t)column);
+        }
+        s->at += err == 0 ? used : 0;
+    }
+    return err;
 }
 
 static int read_schema(struct survey *s)
 {
     struct arrow_reader reader = {0};
+    bool needs_values[COLUMNS_MAX] = {false};
     bool has_unknown = false;
     size_t used;
     int err;
 
+    s->is_arrow = true;
     do
         err = arrow_reader_next(&reader, buf_slice(&s->text), &used, s->msg);
     while (err == TG_INCOMPLETE && !s->ended && (err = survey_read(s)) == 0);
@@ -154,7 +229,11 @@ static int read_schema(struct survey *s)
 
         if (!slice_equal_str(name, "__index_level_0__") || /* pandas adds this */
             column_list_find(s->table, name) >= 0)
-            err = add_field(s, &reader.fields[i], &has_unknown);
+            err = add_field(s, &reader.fields[i], &has_unknown, needs_values);
+    }
+    if (err == 0 && memchr(needs_values, 1, sizeof needs_values) != NULL) {
+        s->at = used;
+        err = read_batches(s, &reader, needs_values);
     }
     if (!has_unknown) /* a list would hide further columns of a later stream in the file */
         s->fields.linked = 0;

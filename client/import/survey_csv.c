@@ -353,27 +353,38 @@ static int name_fields(struct survey *s, const struct csv_format *format, const 
     return survey_link_fields(s);
 }
 
-/* A row with other fields would fail the load only after the table had been created, with types that
+static void add_value(struct survey *s, uint32_t field, struct slice value)
+{
+    const int column = s->fields.count > 0 ? s->fields.targets[field] : (int)field;
+
+    if (survey_is_new_column(s, column))
+        type_guess_add(&s->table->types[column], VALUE_FIELD, value, s->options->zone);
+    else
+        evolution_add_text(s->options->evolution, (uint32_t)column, value);
+}
+
+/* A row with other fields would fail the load only after the table had been created or altered, with types that
  * need not fit that row once it is corrected. */
 static int infer_types(struct survey *s, const struct csv_format *format, size_t at)
 {
+    /* Fields without names load by position. */
+    const uint32_t count = s->fields.count > 0 ? s->fields.count : s->table->count;
     struct row row;
 
     while (next_row(s, format, &at, &row)) {
-        if (row.split.found != s->fields.count && !s->options->skips_bad_rows)
+        if (row.split.found != count && !s->options->skips_bad_rows)
             return tg_fail(s->msg, TG_INVALID,
                            "line %" PRIu64
                            " has %u field%s instead of %u; correct the file, or skip such "
                            "rows with --max-filter-ratio",
                            survey_line_number(s, row.begins[0]), row.split.found,
-                           row.split.found == 1 ? "" : "s", s->fields.count);
-        for (uint32_t i = 0; row.count == s->fields.count && i < row.count; i++) {
+                           row.split.found == 1 ? "" : "s", count);
+        for (uint32_t i = 0; row.count == count && i < row.count; i++) {
             bool is_literal;
             struct slice value = field_value(s, format, &row, i, &is_literal);
 
             if (is_literal || !slice_equal_str(value, "\\N"))
-                type_guess_add(&s->table->types[s->fields.targets[i]], VALUE_FIELD, value,
-                               s->options->zone);
+                add_value(s, i, value);
         }
     }
     return 0;
@@ -422,7 +433,7 @@ static int read_rows(struct survey *s, struct csv_format *format, size_t data_at
             return tg_fail(s->msg, TG_INVALID,
                            "it escapes quotes with a backslash, but has other backslashes that "
                            "would be lost; export it with doubled quotes, or use --raw");
-        if (s->table->inferred && (err = infer_types(s, format, data_at)) != 0)
+        if (survey_needs_values(s) && (err = infer_types(s, format, data_at)) != 0)
             return err;
         data_at = 0;
         quoted += fit.quoted;

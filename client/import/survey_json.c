@@ -81,8 +81,10 @@ static int add_row(struct survey *s, const struct json_value *row)
             return err;
         if (is_seen[field])
             s->repeated_key = s->fields.names[field];
-        else if (s->table->inferred)
+        else if (survey_is_new_column(s, s->fields.targets[field]))
             infer_type(s, &s->table->types[s->fields.targets[field]], value);
+        else if (s->options->evolution != NULL)
+            evolution_add_json(s->options->evolution, (uint32_t)s->fields.targets[field], value);
         is_seen[field] = true;
     }
     return 0;

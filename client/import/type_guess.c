@@ -27,7 +27,8 @@ enum candidate {
 
 enum {
     BIGINT_DIGITS = 18,
-    SPARE_DIGITS = 3, /* of a DECIMAL, for the values of later files */
+    SPARE_DIGITS = 3,      /* of a DECIMAL, for the values of later files */
+    LONG_SPARE_DIGITS = 9, /* the same if it takes 16 bytes */
     EXPONENT_DIGITS_MAX = 3,
     DATE_BYTES = sizeof "YYYY-MM-DD" - 1,
     TIME_BYTES_MAX = 96
@@ -230,7 +231,7 @@ static unsigned add_untyped(struct type_guess *guess, enum value_kind kind, stru
     return is_json ? AS_TEXT : AS_TEXT | AS_JSON;
 }
 
-static bool is_marker(struct slice text)
+bool type_guess_is_marker(struct slice text)
 {
     return text.len == 0 || ascii_list_has(TYPE_GUESS_MARKERS, ',', text);
 }
@@ -248,11 +249,12 @@ void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice
 
     guess->longest = MAX(guess->longest, text.len);
     guess->kinds |= 1u << kind;
+    guess->values++;
     for (; core.len > 0 && core.data[0] == ' '; core.len--, core.data++)
         spelling += UINT64_C(1) << 32;
     for (; core.len > 0 && core.data[core.len - 1] == ' '; core.len--)
         spelling++;
-    if (text.len > 0 && is_marker(core)) {
+    if (text.len > 0 && type_guess_is_marker(core)) {
         guess->has_marker = true;
         holders |= AS_TYPED;
     } else {
@@ -327,13 +329,22 @@ static int choose_declared(const struct type_guess *guess, enum column_role role
     return type_can_be_key(*type) ? 0 : tg_fail(msg, TG_INVALID, "its type cannot be a key");
 }
 
+/* A DECIMAL of all 38 digits could never get a longer fraction. */
+static uint8_t choose_precision(const struct type_guess *guess)
+{
+    const size_t digits = guess->digits + guess->scale;
+
+    if (digits + SPARE_DIGITS <= DECIMAL_PRECISION_64_MAX)
+        return DECIMAL_PRECISION_64_MAX;
+    return (uint8_t)MIN(digits + LONG_SPARE_DIGITS, DECIMAL_PRECISION_MAX);
+}
+
 int type_guess_choose(const struct type_guess *guess, enum column_role role, bool keep_markers,
                       struct column_type *type, struct tg_errmsg *msg)
 {
     const unsigned left = candidates(guess, role, keep_markers);
     const size_t limit = role == ROLE_VALUE ? STRING_BYTES_MAX : VARCHAR_LENGTH_MAX;
     const uint8_t scale = (uint8_t)guess->scale;
-    const bool is_short = guess->digits + guess->scale + SPARE_DIGITS <= DECIMAL_PRECISION_64_MAX;
 
     if (guess->declared.kind != 0)
         return choose_declared(guess, role, type, msg);
@@ -348,10 +359,8 @@ int type_guess_choose(const struct type_guess *guess, enum column_role role, boo
     else if (left & AS_DOUBLE)
         *type = (struct column_type){.kind = TYPE_DOUBLE};
     else if (left & AS_DECIMAL)
-        *type = (struct column_type){.kind = TYPE_DECIMAL,
-                                     .precision = is_short ? DECIMAL_PRECISION_64_MAX
-                                                           : DECIMAL_PRECISION_MAX,
-                                     .scale = scale};
+        *type = (struct column_type){
+            .kind = TYPE_DECIMAL, .precision = choose_precision(guess), .scale = scale};
     else if (left & AS_DATE)
         *type = (struct column_type){.kind = TYPE_DATE};
     else if (left & (AS_DATETIME | AS_TIMESTAMP))

@@ -28,6 +28,7 @@ struct type_guess {
     bool has_nested_instants;    /* `declared` is nested, and contains such a timestamp */
     unsigned excluded;           /* candidate types that do not hold some value */
     unsigned kinds;              /* a bit for each enum value_kind seen */
+    uint64_t values;             /* how many were added, without empty CSV fields */
     size_t longest;              /* in bytes */
     size_t digits;               /* most digits before the point */
     size_t scale;                /* most digits after it, in a number or in the seconds of a time */
@@ -45,6 +46,8 @@ struct type_guess {
 /* `text` is unquoted but not trimmed. NULL values are not added. `zone` is that of the load. */
 void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice text,
                     const struct time_zone *zone);
+/* Whether the text is empty, or stands for a missing value as NULL and n/a do. */
+bool type_guess_is_marker(struct slice text);
 /* Whether all values are numbers, times or booleans, and there is one. */
 bool type_guess_is_typed(const struct type_guess *guess);
 /* Whether a DATETIME that type_guess_choose returns is to be declared as a TIMESTAMP: every value has

@@ -80,7 +80,7 @@ def test_awkward_files(tool):
         (tabs + '2\t"a\n3\t"b\n', [3, '"b']),
         (start + '2,"a \\"b\\""\n', [2, 'a "b"']),
         ("1,5;2,5\n1,5;2,5\n", ["1,5", "2,5"]),
-        (f"text,n\n{'x' * 70000},1\n", [1, "x" * 70000]),
+        (f"text,id\n{'x' * 70000},1\n", [1, "x" * 70000]),
         ('a`"b,c\n1,2\n', [1, 2]),
     ]
     for i, (content, last_row) in enumerate(cases):
@@ -176,7 +176,7 @@ def test_unknown_arrow_columns(tool):
     assert 'no column "z"' in tool.load("t", stream(k=[2], v=[2], z=[2]), status=1)
     tool.load("t", stream(k=[3], z=[3]), "--ignore-unknown")
     tool.load("t", stream(V=[5], k=[4], __index_level_0__=[0]))
-    assert tool.rows("t") == [[1, 1], [3, None], [4, 5]]
+    assert sorted(tool.rows("t")) == [[1, 1], [3, None], [4, 5]]
 
 
 def test_types_fit_every_row(tool):
@@ -296,7 +296,7 @@ def test_no_load_by_position_into_reordered_columns(tool):
     assert "--columns" in tool.load("t", "a,b\n30,3\n", "--first-line=skip", status=1)
     tool.load("t", "30,3\n", "--columns", "qty,id")
     assert tool.rows("t") == [[1, 10], [3, 30]]
-    tool.load("sorted", "x,n\n1e-9,1\n", "--create")
+    tool.load("sorted", "x,id\n1e-9,1\n", "--create")
     assert "--columns" in tool.load("sorted", "2,3\n", status=1)
     tool.load("unnamed", "10,1\n", "--create", "--key", "c2")
     tool.load("unnamed", "30,3\n")
@@ -425,7 +425,7 @@ def test_names_that_columns_cannot_have(tool):
     assert tool.rows("same") == [[3, 1, 2], [6, 4, 5]]
     for k in 1, 2:
         tool.load("hidden", f"k,__DORIS_DELETE_SIGN__,__doris_x\n{k},1,2\n", "--create")
-    assert tool.rows("hidden") == [[1, 1, 2], [2, 1, 2]]
+    assert sorted(tool.rows("hidden")) == [[1, 1, 2], [2, 1, 2]]
     survey = [f"{question} {i}" for i in range(600)]
     tool.load("wide", as_csv(survey, range(600)), "--create")
     tool.load("wide", as_csv(survey[::-1], range(599, -1, -1)))

@@ -157,7 +157,7 @@ static void test_usual_values_get_usual_types(void **state)
         {{"1.25", ""}, "DECIMAL(18,2)", "VARCHAR(65533)"},
         {{"0.30000000000000004", "1e-05"}, "DOUBLE", "VARCHAR(65533)"},
         {{"2.5", "NaN"}, "DOUBLE", "VARCHAR(65533)"},
-        {{"1.000000000000000056e-01", "1"}, "DECIMAL(38,19)", "VARCHAR(65533)"},
+        {{"1.000000000000000056e-01", "1"}, "DECIMAL(29,19)", "VARCHAR(65533)"},
         {{"True", "False"}, "BOOLEAN", "VARCHAR(65533)"},
         {{"2024-01-01T00:00:00Z", "2025-02-03T04:05:06Z"}, "DATETIME", "DATETIME"},
         {{"2024-01-01 00:00:00,120", "2024-01-01 00:00:00,121"}, "DATETIME(6)", "DATETIME(6)"},
