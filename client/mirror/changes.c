@@ -373,7 +373,7 @@ int changes_load(struct mirror *m, const struct mirror_table *table)
     struct converter *c = tg_must_calloc(1, sizeof *c);
     const bool rewrites = table->definition->key_count == 0 && changes->has_old_rows;
     const bool is_partial = changes->has_unchanged && !rewrites;
-    char headers[192];
+    char headers[256];
 
     c->m = m;
     c->table = table;
@@ -383,7 +383,8 @@ int changes_load(struct mirror *m, const struct mirror_table *table)
         buf_append_u8(&c->labels[i], ':');
         TG_CHECK_MEMORY(c->labels[i].err == 0);
     }
-    snprintf(headers, sizeof headers, JSON_LINES "keep_placeholders: true\r\n%s%s",
+    snprintf(headers, sizeof headers,
+             JSON_LINES "keep_placeholders: true\r\ndocuments_as_strings: true\r\n%s%s",
              c->d->key_count > 0 ? "hidden_columns: __DORIS_DELETE_SIGN__\r\n" : "",
              is_partial                          ? "partial_columns: true\r\n"
              : changes->is_truncated || rewrites ? "overwrite: true\r\n"

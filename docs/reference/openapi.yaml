@@ -149,6 +149,7 @@ paths:
         - {name: trim_double_quotes, in: header, schema: {type: boolean}}
         - {name: empty_field_as_null, in: header, schema: {type: boolean}}
         - {name: strict_allows_empty, in: header, schema: {type: boolean}}
+        - {name: documents_as_strings, in: header, description: Parsing a string for a JSON column is no change, schema: {type: boolean}}
         - {name: keep_placeholders, in: header, schema: {type: boolean}}
         - {name: read_json_by_line, in: header, schema: {type: boolean}}
         - {name: strip_outer_array, in: header, schema: {type: boolean}}

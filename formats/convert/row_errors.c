@@ -99,8 +99,8 @@ static void print_read_change(const struct row_converter *c, const struct field_
     buf_printf(
         out, "column(%s) " LOAD_INEXACT_VALUE ": %s", change->column,
         change->kind == FIELD_PARSED
-            ? "it would parse the JSON text in this string; send the document itself, or use a "
-              "STRING column"
+            ? "it would parse the JSON text in this string; set documents_as_strings if that is "
+              "meant, or use a STRING column"
             : "it would store this boolean as 1 or 0; send a string, or use a BOOLEAN column");
 }
 

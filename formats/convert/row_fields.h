@@ -59,10 +59,10 @@ static inline struct type_rules rules_for(const struct row_converter *c,
                                .tree = tree};
 }
 
-/* Whether a reader's change counts. Debezium sends every JSON document as a string. */
+/* Whether a reader's change counts. */
 static inline bool is_loss(const struct row_converter *c, const struct field_change *change)
 {
-    return change->kind != FIELD_PARSED || !c->options->is_debezium;
+    return change->kind != FIELD_PARSED || !c->options->documents_as_strings;
 }
 
 #endif

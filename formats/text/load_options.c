@@ -352,6 +352,7 @@ static int read_json(const struct reader *r)
     int err;
 
     o->keep_placeholders = header_bool(r, "keep_placeholders");
+    o->documents_as_strings = o->is_debezium || header_bool(r, "documents_as_strings");
     o->by_line = header_bool(r, "read_json_by_line");
     o->strip_outer_array = header_bool(r, "strip_outer_array");
     if (header(r, "read_json_by_line") == NULL && header(r, "strip_outer_array") == NULL) {

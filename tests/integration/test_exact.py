@@ -139,6 +139,7 @@ def test_typed_values(c):
     flag = lines({"k": 1, "v": True})
     assert "as 1 or 0" in refusal(c, create(c, "v CHAR(1)"), flag, JSON | EXACT)
     assert "parse the JSON text" in refusal(c, table, lines({"k": 1, "j": "12"}), JSON | EXACT)
+    c.load_ok(table, lines({"k": 1, "j": "12"}), JSON | EXACT | {"documents_as_strings": "true"})
     assert "more than once" in refusal(c, table, '{"k":1,"n":1,"n":2}', JSON | EXACT)
 
 

@@ -137,6 +137,16 @@ def test_a_mirror_from_release_0_3_keeps_datetime(m):
     assert "time_zone" not in m.target("SHOW CREATE TABLE t")[0][1]
 
 
+def test_no_load_counts_as_changing_values(m):
+    m.source(f"CREATE TABLE t (k serial PRIMARY KEY, {ALL_TYPES})")
+    m.sync()
+    rows = (", ".join(map(literal, row)) for row in itertools.zip_longest(*VALUES.values()))
+    m.source("INSERT INTO t VALUES " + ", ".join(f"(DEFAULT, {row})" for row in rows))
+    m.source("DELETE FROM t WHERE k = 1")
+    assert not m.sync()
+    assert m.cluster.status(f"/api/_load_errors?db={m.db}")["loads"] == []
+
+
 def test_values_as_defaults(m):
     cases = [(kind, value) for kind in VALUES for value in VALUES[kind]]
     for i in range(len(cases)):
