@@ -92,6 +92,8 @@ def test_the_package_takes_each_library(cluster):
         result = client.load(f"d.t{i}", data, create=True, key="k")
         assert client.read(f"d.t{i}", order="key").to_pylist() == rows, i
         assert result.response["LoadBytes"] < 150 * len(rows), i
+    with pytest.raises(ValueError, match="index"):  # its times would be lost
+        client.load("d.t0", pandas.set_index("t").rename_axis(None))
     scanned = client.scan("d.t0")
     assert duckdb.from_arrow(scanned).count("*").fetchall() == [(len(rows),)]
 

@@ -241,6 +241,8 @@ def test_changes(client, t):
     assert changed([next(feed)]) == [4]
     client.load(t, frame(5))
     assert changed([next(feed)]) == [5]
+    with pytest.raises(ValueError, match="follow"):  # it would poll without a pause, and never end
+        client.changes(t, follow=True, until=1)
 
 
 def test_producer_resumes_and_is_fenced(client):

@@ -79,6 +79,19 @@ def test_long_stream(c, proxy, client, t):
         client.load(t, iter([LARGE, pa.table({"k": ["x"]})]))
 
 
+def test_function_that_does_not_start_again(proxy, client, t):
+    """What is left of its stream must not be taken for all rows."""
+    client.load(t, frame(1))
+    pieces = [LARGE.slice(start, 40) for start in range(0, 400, 40)]
+    same = iter(pieces)  # unlike a generator, it allows no weak reference
+    results = iter([reader(LARGE), reader()])  # like a query over a stream
+    for function in lambda: same, lambda: next(results):
+        proxy.lose_request(LOAD)
+        with pytest.raises(tidegate.InputConsumedError, match="build the stream anew"):
+            client.load(t, function, overwrite=True)
+    assert keys(client, t) == [1]
+
+
 def test_deadline(proxy, t):
     client = tidegate.connect(proxy.address, retry_for=0.1)
     proxy.lose_response(LOAD, stays_down=True)

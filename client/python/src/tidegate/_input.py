@@ -56,10 +56,18 @@ class Input:
             keep_bytes = 0 if is_repeatable else KEPT_BYTES_MAX
         self._keep_bytes = keep_bytes
         self.total_rows: int | None = len(data) if isinstance(data, pa.Table) else None
+        self._iterator: Iterator[Any] = iter(())  # that the function returned last
+        self._rows_min = 0  # that an earlier attempt has read
         self._open(data)
 
     def _open(self, data: Data) -> None:
-        batches = _batches(data() if callable(data) else data)
+        if callable(data):
+            data = data()
+            if data is self._iterator:
+                raise _not_rebuilt("the iterator that a failed attempt has read")
+            if isinstance(data, Iterator):
+                self._iterator = data
+        batches = _batches(data)
         first = next(batches, None)
         if first is None:
             raise InputConsumedError(
@@ -82,12 +90,13 @@ class Input:
 
     def detach(self) -> None:
         """Releases the user's object, which may change once the load has returned."""
-        self._source = None
+        self._source, self._iterator = None, iter(())
 
     def body(self, on_chunk: Callable[[], None]) -> bytes | Iterator[bytes]:
         """Returns all of the input: as bytes if it is small, which the server loads faster."""
         if self._kept is None:
             assert self._source is not None
+            self._rows_min = max(self._rows_min, self.rows)
             self._open(self._source)
         chunks = self._chunks(on_chunk)
         first = next(chunks)
@@ -136,8 +145,17 @@ class Input:
                     sink.seek(0)
                     sink.truncate()
             writer.close()
+        if self.rows < self._rows_min:
+            raise _not_rebuilt(f"{self.rows} rows, but at least {self._rows_min} before")
         self.is_exhausted = True
         yield sink.getvalue()
+
+
+def _not_rebuilt(result: str) -> InputConsumedError:
+    return InputConsumedError(
+        f"could not repeat the load, because the function returned {result}; it must build the "
+        "stream anew at each call"
+    )
 
 
 def _is_dataframe(data: object, library: str) -> bool:
@@ -161,7 +179,13 @@ def _is_in_memory(data: object) -> bool:
 
 def _as_table(frame: Any) -> pa.Table:
     if _is_dataframe(frame, "pandas"):
-        # An index with a name is data, and one without only numbers the rows.
+        # An index with a name is data, and one of integers without a name only numbers the rows.
+        for level in map(frame.index.get_level_values, range(frame.index.nlevels)):
+            if level.name is None and len(level) > 0 and level.dtype.kind not in "iu":
+                raise ValueError(
+                    f"could not load the frame's index of type {level.dtype}, because it has no "
+                    "name; name it with rename_axis(), or discard it with reset_index(drop=True)"
+                )
         levels = [name for name in frame.index.names if name is not None and name not in frame]
         flat = frame.reset_index(level=levels) if levels else frame
         return pa.Table.from_pandas(flat, preserve_index=False)

@@ -196,6 +196,8 @@ class Client:
             follow: Waits for further changes instead of ending at the latest version.
             **options: Other parameters of the feed, such as columns, where, until or limit.
         """
+        if follow and options.get("until") is not None:
+            raise ValueError("a feed that ends at `until` cannot be followed; omit one of the two")
         if after is None and token is None:
             after = "earliest"
         options.update(after=after, token=token, mode=mode)
