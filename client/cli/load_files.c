@@ -681,11 +681,12 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
     fflush(stdout);
     if (err == 0 && !options->dry_run && d->label == NULL)
         err = derive_label(job);
+    /* This comes first, because a table does not evolve for a label that is in use. */
+    if (err == 0 && !options->dry_run && options->checks.count > 0)
+        err = load_check_free_label(d, options->label == NULL);
     if (err == 0 && job->survey.evolution != NULL)
         err = evolve_table(job);
     if (err != 0 || options->dry_run)
-        return err;
-    if (options->checks.count > 0 && (err = load_check_free_label(d, options->label == NULL)) != 0)
         return err;
     err = destination_begin(d);
     if (err == 0)

@@ -186,6 +186,14 @@ def test_run_after_a_crash_during_the_check(c):
     assert (keys(c), waiting(c)) == ([1, 2, 3], ["run+1"])
 
 
+def test_load_that_replaces_a_precommit_evolves_the_table(c, tmp_path):
+    (tmp_path / "wide.csv").write_text("k,v,w\n2,20,7\n")
+    tool(c, "load", "d.t", "wide.csv", "--two-phase", "--ignore-unknown")
+    flags = "--evolve", "--lenient", "--check", NEGATIVE
+    assert "replacing an earlier precommit" in tool(c, "load", "d.t", "wide.csv", *flags)
+    assert tool(c, "get", "d.t", "-f", "csv", 2) == "2,20,7\n"
+
+
 def test_commands_read_a_precommit(c):
     txn = c.load_ok("t", b"1\t11\n2\t20\n", PRECOMMIT | {"label": "monday"})["TxnId"]
     for which in ("--label", "monday"), ("--txn", txn):
