@@ -170,6 +170,32 @@ def test_a_backup_keeps_the_instants(c, cluster, tmp_path):
         assert values(read(other, table, db="saved")) == times
 
 
+def test_earlier_versions_keep_their_instants(cluster):
+    """The column is dropped, so only those versions show that the zone matters."""
+    c = cluster(1, 1, tide.WAIT_VISIBLE)
+    c.sql("SET GLOBAL time_zone = 'Asia/Tokyo'")
+    c.sql("CREATE DATABASE d")
+    to_utc, to_tokyo = (
+        f"SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '{zone}')"
+        for zone in ("UTC", "Asia/Tokyo")
+    )
+    for table, properties in ("shared", ""), ("own", IN_UTC):
+        c.sql(f"CREATE TABLE d.{table} (k INT, v TIMESTAMP, w INT) DUPLICATE KEY(k) {properties}")
+        c.load_ok(table, "1\t2026-01-01T00:00:00Z\t1")
+        c.sql(f"ALTER TABLE d.{table} DROP COLUMN v")
+    for statement in "SET GLOBAL time_zone = 'UTC'", f"ALTER TABLE d.shared {to_utc}":
+        assert "other instants" in c.sql(statement, fails=True)
+    for table in "shared", "own":
+        c.sql(f"ALTER TABLE d.{table} {to_tokyo}")
+    c.sql("SET GLOBAL time_zone = 'UTC'")
+    for table in "shared", "own":
+        c.sql(f"RESTORE TABLE d.{table} TO VERSION 1")
+        c.sql(f"RESTORE TABLE d.{table} TO VERSION 3")
+        for version in 1, 4:
+            found = read(c, table, f"_scan?version={version}")
+            assert values(found) == instants("2026-01-01T00:00:00Z"), (table, version)
+
+
 def test_a_zone_that_differs_only_before_1970_is_another_zone(c):
     c.sql("CREATE TABLE d.moved (k INT, v TIMESTAMP) DUPLICATE KEY(k) " + IN_UTC)
     change = "ALTER TABLE d.moved SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '{}')"
@@ -225,7 +251,9 @@ def test_changes_of_exported_instants(c, mode):
 @pytest.mark.long
 @pytest.mark.parquet
 def test_a_change_of_zone_between_two_rounds_rewrites_the_files(c):
-    export = Export(c, "rezoned", "(k INT, v TIMESTAMP) UNIQUE KEY(k)")
+    export = Export(c, "rezoned", "(k INT, v DATETIME) UNIQUE KEY(k)")
+    export.sql("ALTER TABLE @ SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = 'Europe/Berlin')")
+    export.sql("ALTER TABLE @ MODIFY COLUMN v TIMESTAMP")
     export.insert([1], "'2024-01-01 00:00:00'")
     export.start().check()
     for statement in (

@@ -11,7 +11,9 @@
 #include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/time_text.h"
+#include "common/catalog/column_time.h"
 #include "common/catalog/key_prefix.h"
+#include "common/catalog/row_ttl.h"
 #include "coordinator/machine/state/backup_holds.h"
 #include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/table_schemas.h"
@@ -569,6 +571,20 @@ static void describe_name(const struct state *state, struct time_lookup *times,
         reply->named_us = table_name_reused_us(state, table);
 }
 
+/* A table can change its zone once it has no TIMESTAMP column, but earlier versions keep their instants. */
+static struct table_zones zones_at(const struct state *state, const struct table *table,
+                                   version_t version)
+{
+    const struct schema *schema = table_schema_at(table, version);
+    struct table_zones zones = state_table_zones(state, table);
+    char zone[NAME_BYTES];
+
+    row_ttl_zone(&schema->ttl, zone);
+    if (zone[0] != '\0' && schema != &table->schema && column_time_has_timestamp(schema))
+        strcpy(zones.table, zone);
+    return zones;
+}
+
 int catalog_read_base(const struct state *state, struct time_lookup *times,
                       const struct msg_read_point *message, uint64_t now_us, const bool *written,
                       struct msg_read_point_reply *reply, struct tg_errmsg *msg)
@@ -602,7 +618,7 @@ int catalog_read_base(const struct state *state, struct time_lookup *times,
     reply->read_epoch = state->read_epoch;
     reply->precedes_delayed = reply->version < table->delayed;
     reply->feature_level = state->feature_level;
-    reply->zones = state_table_zones(state, table);
+    reply->zones = zones_at(state, table, reply->version);
     err = table_schema_between(table, message->with_changes ? reply->after : reply->version,
                                reply->version, &reply->schema, msg);
     if (err == 0)

@@ -34,6 +34,19 @@ const struct schema *table_schema_at(const struct table *table, version_t versio
     return schema_of(table, position_of(table, version));
 }
 
+bool table_history_needs_zone(const struct table *table)
+{
+    for (uint32_t i = 0; i < table->history.count; i++) {
+        const struct schema *schema = schema_of(table, i);
+        char zone[NAME_BYTES];
+
+        row_ttl_zone(&schema->ttl, zone);
+        if (zone[0] == '\0' && column_time_has_timestamp(schema))
+            return true;
+    }
+    return false;
+}
+
 /* `at` is the column's index in the past schema, or -1. */
 static int widen_to_fit(struct schema_column *column, const struct past_schema *past, int at,
                         struct tg_errmsg *msg)

@@ -9,6 +9,9 @@
 /* The schema of a version that the issued retention record keeps. Valid until the next batch is
  * applied. */
 const struct schema *table_schema_at(const struct table *table, version_t version);
+/* Whether an earlier version has a TIMESTAMP column but records no zone, so that its instants depend on
+ * the zone that the table has now. */
+bool table_history_needs_zone(const struct table *table);
 /* Copies the schema for reading versions first..last: the columns of `last`, each in a type that
  * holds its values in all of them. Errors: TG_NOMEM, TG_INVALID (there is no such type). The caller
  * closes the copy even after an error. */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/catalog/column_time.h"
+#include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/serve/ops/op_call.h"
 #include "sql/parser/ddl_alter.h"
 
@@ -122,13 +123,19 @@ static int check_session_zone(const struct op_call *call, const struct table *ta
         column, call->time_zone, shown(zone));
 }
 
+/* Earlier versions count, because a read or a restore can return to them. */
+static bool has_timestamps(const struct table *table)
+{
+    return column_time_has_timestamp(&table->schema) || table_history_needs_zone(table);
+}
+
 /* A TIMESTAMP is stored as a local time, so in another zone it would be another instant. */
 static int check_cluster_zone(const struct state *state, const char *zone, struct tg_errmsg *msg)
 {
     if (have_same_offsets(state->time_zone, zone))
         return 0;
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
-        if (!table->purged && column_time_has_timestamp(&table->schema) &&
+        if (!table->purged && has_timestamps(table) &&
             state_table_zones(state, table).table[0] == '\0')
             return tg_fail(
                 msg, TG_REFUSED,
@@ -153,14 +160,17 @@ static int check_table_zone(const struct op_call *call, const struct table *tabl
         row_ttl_record_zone(&call->stmt.change.ttl, old, &changed.schema.ttl);
     dynamic_properties_record_zone(&changed.dynamic, old);
     const struct table_zones after = state_table_zones(op_state(call), &changed);
-    if (after.table[0] == '\0' || !column_time_has_timestamp(&table->schema) ||
+    if (after.table[0] == '\0' || !has_timestamps(table) ||
         strncmp(call->db, RESTORE_DB_PREFIX, strlen(RESTORE_DB_PREFIX)) == 0 ||
         have_same_offsets(old, after.table))
         return 0;
     return tg_fail(msg, TG_REFUSED,
-                   "could not change the time zone of table %s from %s: its TIMESTAMP values would "
-                   "become other instants; copy the rows to a new table",
-                   table->name, shown(old));
+                   "could not change the time zone of table %s from %s: %s would become other "
+                   "instants; copy the rows to a new table",
+                   table->name, shown(old),
+                   column_time_has_timestamp(&table->schema)
+                       ? "its TIMESTAMP values"
+                       : "the TIMESTAMP values of the earlier versions that it retains");
 }
 
 int op_record_time_zone(struct op_call *call, struct tg_errmsg *msg)
