@@ -126,8 +126,9 @@ static bool is_of_precommit(const struct diff *d)
     return d->label != NULL || d->txn != NULL;
 }
 
-/* The version under a transaction can change at any time, so only the response with the changes has it. */
-static void read_precommit(const struct diff *d, char base[NUMBER_BYTES], char txn[NUMBER_BYTES])
+/* Copies the base version and the transaction's id from the response with the changes. An earlier
+ * request could have got another base version. */
+static void get_precommit(const struct diff *d, char base[NUMBER_BYTES], char txn[NUMBER_BYTES])
 {
     base[0] = txn[0] = '\0';
     (void)http_reply_header(&d->reply, "X-Tidegate-Base-Version", base, NUMBER_BYTES);
@@ -141,7 +142,7 @@ static void print_heading(struct diff *d)
     if (d->has_heading)
         return;
     if (is_of_precommit(d)) {
-        read_precommit(d, base, txn);
+        get_precommit(d, base, txn);
         printf("--- %s.%s  version %s\n+++ %s.%s  transaction %s, precommitted\n", d->connect.db,
                d->table, base, d->connect.db, d->table, txn);
     } else {
@@ -258,7 +259,7 @@ static void print_stat(const struct diff *d)
     char base[NUMBER_BYTES], txn[NUMBER_BYTES];
 
     if (is_of_precommit(d)) {
-        read_precommit(d, base, txn);
+        get_precommit(d, base, txn);
         printf("%s.%s %s..transaction %s: ", d->connect.db, d->table, base, txn);
     } else {
         printf("%s.%s %s..%s: ", d->connect.db, d->table, d->from.version, d->to.version);

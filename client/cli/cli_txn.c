@@ -108,7 +108,7 @@ static bool is_operation(const char *word)
 }
 
 /* Whether a flag was given that selects or changes transactions. */
-static bool is_about_one(const struct txn_call *call)
+static bool has_operation_flags(const struct txn_call *call)
 {
     return call->label != NULL || call->txn != NULL || call->timeout != NULL || call->all ||
            call->if_unchanged || call->condition.version != NULL || call->condition.since != NULL;
@@ -147,8 +147,9 @@ int cli_txn(int argc, char **argv)
         return cli_usage_error(&usage, "unexpected argument '%s'; pass a label with --label",
                                args.items[1]);
     if (args.count == 1 && strcmp(args.items[0], "list") == 0)
-        return is_about_one(&call) ? cli_usage_error(&usage, "list takes only --db and --json")
-                                   : txn_list_print(&connect, call.as_json);
+        return has_operation_flags(&call)
+                   ? cli_usage_error(&usage, "list takes only --db and --json")
+                   : txn_list_print(&connect, call.as_json);
     if (args.count != 1 || !is_operation(args.items[0]))
         return cli_usage_error(&usage,
                                "expected begin, precommit, commit, abort, state, list or dismiss");

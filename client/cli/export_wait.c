@@ -19,6 +19,7 @@ struct export_status {
     struct tg_errmsg error; /* "" without one */
 };
 
+/* Runs the statement that consists of `start` and the export's name. */
 static int run_on_export(struct client *client, const char *db, const char *start, const char *name,
                          const struct json_value **result, struct tg_errmsg *msg)
 {
@@ -90,8 +91,8 @@ int export_wait_first_round(struct client *client, const char *db, const char *n
                        db, name, status.error.text);
     if (!status.has_exported)
         fprintf(stderr,
-                "warning: the first round has met no error in %" PRIu64
-                " s, and is still running; follow it with: tidegate export list %s.%s\n",
+                "warning: the first round is still running after %" PRIu64
+                " s, so far without an error; follow it with: tidegate export list %s.%s\n",
                 timeout_ms / 1000, db, name);
     return 0;
 }

@@ -257,6 +257,7 @@ static void warn_of_nested_instants(const struct file_load *job, const char *zon
                 job->columns.names[i], job->options->zone != NULL ? job->options->zone : zone);
 }
 
+/* Appends the PROPERTIES of a new table. If they give it a zone, the load uses that too. */
 static void print_properties(struct file_load *job, struct buf *statement)
 {
     const bool is_partial = job->options->is_partial;
@@ -498,12 +499,11 @@ static bool message_has(const struct json_value *response, const char *text)
 static const char *remedy_for(const struct json_value *response)
 {
     if (message_has(response, LOAD_UNKNOWN_FIELD))
-        return "; add the column with --evolve, or discard the field with --ignore-unknown";
+        return "; add the column with ALTER TABLE, or discard the field with --ignore-unknown";
     if (message_has(response, LOAD_INEXACT_VALUE))
         return "; correct the input, or fit the table to it with --evolve. To lose data instead, "
-               "use "
-               "--allow-rounding for fractions, --lenient for any value, or --max-filter-ratio to "
-               "skip bad rows";
+               "use --allow-rounding for fractions, --lenient for any value, or "
+               "--max-filter-ratio to skip bad rows";
     /* An exact load stops at its first bad row, and gives the number of that row. */
     if (has_bad_rows(response) || message_has(response, DORIS_DATA_QUALITY "row "))
         return "; correct the bad rows, or skip them with --max-filter-ratio";
@@ -681,7 +681,7 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
     fflush(stdout);
     if (err == 0 && !options->dry_run && d->label == NULL)
         err = derive_label(job);
-    /* This comes first, because a table does not evolve for a label that is in use. */
+    /* The label is freed first, because a table does not evolve for a label that is in use. */
     if (err == 0 && !options->dry_run && options->checks.count > 0)
         err = load_check_free_label(d, options->label == NULL);
     if (err == 0 && job->survey.evolution != NULL)

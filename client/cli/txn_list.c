@@ -91,7 +91,7 @@ static int print_list(const struct json_value *data, const char *db, bool as_jso
     if (left_off > 0)
         fprintf(stderr,
                 "warning: the list is incomplete: the cluster has %" PRIu64
-                " more; use SHOW TRANSACTION to find one by its label\n",
+                " more transactions; use SHOW TRANSACTION to find one by its label\n",
                 left_off);
     json_doc_close(doc);
     buf_close(&text);

@@ -40,6 +40,7 @@ int column_list_match(const struct column_list *list, struct slice field, const 
 /* Returns the index of the new column. Errors: TG_INVALID (the name), TG_LIMIT. */
 int column_list_add(struct column_list *list, struct slice name, struct slice comment,
                     struct tg_errmsg *msg);
+/* Appends the SQL type TIMESTAMP with `scale` fractional digits. */
 void column_print_timestamp(unsigned scale, struct buf *out);
 /* Whether an inferred table gets instants, in a TIMESTAMP or within a nested type. It must then be
  * created in UTC, because a zone with daylight saving time cannot store every instant. */

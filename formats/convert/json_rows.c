@@ -348,8 +348,8 @@ struct row_state {
     enum row_fault fault;
     uint32_t field;       /* the field at fault */
     const char *repeated; /* in strict mode, the name of a field whose key is repeated */
-    struct slice
-        refused; /* the first unknown key, if the load keeps all fields; else without data */
+    /* The first unknown key, if the load must keep all fields. Otherwise its data is NULL. */
+    struct slice refused;
 };
 
 /* Keeps the first fault, but prefers one in the key, which also disqualifies a delete. */

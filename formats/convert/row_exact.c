@@ -23,7 +23,8 @@ static struct slice trim_spaces(struct slice text)
 
 /* ---- Values ---- */
 
-/* SQL rounds a number for an integer column, but such a column keeps no digit of a fraction. */
+/* Whether the column can hold a fraction, so that allow_rounding applies to it. SQL also rounds a number
+ * for an integer column, but that loses the whole fraction. */
 static bool has_fractions(const struct row_target *target)
 {
     const uint8_t kind = target->type.kind;
@@ -83,8 +84,9 @@ bool row_exact_check_changes(struct row_converter *c, const struct field_rows *r
 
 /* ---- The header of CSV ---- */
 
-/* The header `columns` may give the fields other names than the file does. Then only a name that is the
- * load's for another position, at which the file has something else, shows a mistake. */
+/* Whether the file's name at position `at` shows that the field would go to the wrong column. The header
+ * `columns` may rename fields, so with it, a name is wrong only if `columns` has it at another position,
+ * where the file has a different name. */
 static bool is_misplaced(const struct row_converter *c, const struct slice *names, uint32_t count,
                          uint32_t at)
 {

@@ -124,8 +124,8 @@ void load_response_print(const struct load_options *options, const struct load_r
     milliseconds(&json, "ReplicaWaitTimeMs", result->replica_ms);
     json_member_uint(&json, "SlowestParticipant", result->slowest);
     json_member_uint(&json, "Leader", result->leader);
-    if (options->exact !=
-        EXACT_OFF) /* lets a client notice a participant that ignores the header */
+    /* Lets a client notice a participant that ignores the header `exact`. */
+    if (options->exact != EXACT_OFF)
         json_member_str(&json, "Exact", exactness_name(options->exact));
     conversion_report_print(&result->conversions, options->report_conversions, &json);
     json_writer_object_end(&json);

@@ -139,8 +139,9 @@ static int check_condition(const struct state *state, const struct txn *txn,
     return 0;
 }
 
-/* A transaction can be read only once it is precommitted, so every such read has seen the table as
- * this check requires it. The time is the log's own, so a clock that was wrong does not matter. */
+/* Fails if the table has a new version or a new name since the precommit. A transaction can be read only
+ * after its precommit, so if this passes, all its reads had the current version as their base. The time
+ * is the log's own, so a clock that was wrong does not matter. */
 static int check_since_precommit(const struct state *state, const struct txn *txn,
                                  const struct table *table, struct tg_errmsg *msg)
 {

@@ -178,8 +178,8 @@ static bool refuse_unchecked(struct api_request *request)
             continue;
         tg_fail(&msg, TG_UNSUPPORTED,
                 "participant %u runs release " PREVIOUS_RELEASE
-                ", which would ignore the header 'exact'; "
-                "upgrade all participants, or load without it (tidegate load --lenient)",
+                ", which would ignore the header 'exact'; upgrade all participants, or omit the "
+                "header (tidegate load --lenient), which lets the load change values",
                 participant->node);
         if (request->forward == FORWARD_STREAM_LOAD)
             api_respond_load_error(request, msg.text);
