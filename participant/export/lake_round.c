@@ -544,21 +544,6 @@ static int unless_overtaken(struct exporter *r, int err)
     return why != 0 ? why : err;
 }
 
-/* Only a new Iceberg table can begin to use timestamptz, and only once every participant can continue
- * such a table. */
-static void record_timestamp_zone(struct iceberg_state *state,
-                                  const struct msg_read_point_reply *latest)
-{
-    const char *zone = table_zones_for_timestamps(&latest->zones);
-    const bool has_instants = state->self.number > 0
-                                  ? state->timestamp_zone[0] != '\0'
-                                  : level_has(latest->feature_level, FEATURE_EXPORTED_INSTANTS);
-
-    if (has_instants)
-        snprintf(state->timestamp_zone, sizeof state->timestamp_zone, "%s",
-                 zone[0] != '\0' ? zone : TIME_ZONE_LEGACY);
-}
-
 /* Loads the state, or starts a new one, and pins the version at which the round ends. */
 static int begin(struct exporter *r)
 {
@@ -592,7 +577,11 @@ static int begin(struct exporter *r)
         round->until != NULL ? MAX(*round->until, state->current.version) : UINT64_MAX;
     if (end < r->latest.point.version && (err = pin(r, scan_of(end), &r->latest)) != 0)
         return err == TG_EXPIRED ? TG_STALE : err; /* the job has moved on */
-    record_timestamp_zone(state, &r->latest.point);
+    /* Only a new Iceberg table can begin to use timestamptz, and only once every participant can
+     * continue such a table. */
+    if (state->self.number == 0 &&
+        level_has(r->latest.point.feature_level, FEATURE_EXPORTED_INSTANTS))
+        lake_record_zone(state, &r->latest.point);
     if (state->self.number > 0) {
         err = report(r);
     } else {

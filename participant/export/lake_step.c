@@ -7,6 +7,7 @@
 #include "participant/export/lake_step.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "common/base/check.h"
 #include "common/codec/msgpack.h"
@@ -394,6 +395,14 @@ static void close_work(struct lake_work *w)
     free(w);
 }
 
+void lake_record_zone(struct iceberg_state *state, const struct msg_read_point_reply *point)
+{
+    const char *zone = table_zones_for_timestamps(&point->zones);
+
+    snprintf(state->timestamp_zone, sizeof state->timestamp_zone, "%s",
+             zone[0] != '\0' ? zone : TIME_ZONE_LEGACY);
+}
+
 int lake_step_run(struct lake_step *step)
 {
     const struct msg_read_point_reply *point = step->point, *changes = step->changes;
@@ -411,6 +420,8 @@ int lake_step_run(struct lake_step *step)
             changes->versions[i].kind <= VERSION_NO_ROWS && !changes->versions[i].replace;
         w->has_drop = w->has_drop || lake_version_drops(changes, &changes->versions[i]);
     }
+    if (step->location->state.timestamp_zone[0] != '\0')
+        lake_record_zone(&step->location->state, point);
     int err = update_kept(w);
     if (err == 0)
         err = iceberg_schema_evolve(&step->location->state, contents, &point->schema,

@@ -23,6 +23,8 @@ struct lake_step {
     bool is_unexportable; /* the error is due to the version's rows or schema, so it is permanent */
 };
 
+/* Makes the timestamptz fields of the next schema use the zone that TIMESTAMP values have at `point`. */
+void lake_record_zone(struct iceberg_state *state, const struct msg_read_point_reply *point);
 /* After an error, the location's state must not be committed. */
 int lake_step_run(struct lake_step *step);
 /* Instead merges small files, and for copy-on-write applies all delete files. Needs no `point` or `changes`.

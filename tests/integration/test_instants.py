@@ -258,6 +258,8 @@ def test_a_change_of_zone_between_two_rounds_rewrites_the_files(c):
     export.start().check()
     for statement in (
         "PAUSE EXPORT @",
+        "INSERT INTO @ VALUES (1, '2024-01-01 00:00:00')",
+        "CREATE SAVEPOINT in_berlin ON @ VERSION 4",
         "ALTER TABLE @ MODIFY COLUMN v DATETIME",
         "ALTER TABLE @ SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = 'UTC')",
         "ALTER TABLE @ MODIFY COLUMN v TIMESTAMP",
@@ -265,6 +267,7 @@ def test_a_change_of_zone_between_two_rounds_rewrites_the_files(c):
     ):
         export.sql(statement)
     assert values(export.scan(export.check().version)) == instants("2024-01-01T00:00:00Z")
+    assert values(export.scan(4)) == instants("2023-12-31T23:00:00Z") and 4 in export.checked
 
 
 @pytest.mark.long
