@@ -48,8 +48,8 @@ RECORD_DECLARE(revert_options, REVERT_OPTIONS_FIELDS);
     F(SINCE(3, BOOL), of_rejected)                                                                 \
     /* With `overwrite` and no `partitions`: it overwrites only the partitions that it writes. */  \
     F(SINCE(4, BOOL), only_written)                                                                \
-    F(SINCE(4, TEXT(COMMIT_COMMENT_MAX)),                                                          \
-      comment) /* for the timeline, or NULL; set by the leader */
+    /* For the timeline, or NULL. The leader sets it. */                                           \
+    F(SINCE(4, TEXT(COMMIT_COMMENT_MAX)), comment)
 RECORD_DECLARE(commit_options, COMMIT_OPTIONS_FIELDS);
 
 static inline bool commit_condition_is_set(const struct commit_condition *condition)

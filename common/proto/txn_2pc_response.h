@@ -42,7 +42,7 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
                      struct msg_txn_2pc *message, struct msg_txn_2pc_reply *reply);
 /* Fills reply with an error. */
 void txn_2pc_set_error(struct msg_txn_2pc_reply *reply, const char *status, const char *text);
-/* 1 to 128 of A-Z, a-z, 0-9, '-', '_', ':'. */
+/* 1 to 128 of A-Z, a-z, 0-9, '-', '_', ':', '+'. */
 bool txn_label_is_valid(const char *label);
 /* Whether it is valid without FEATURE_RUN_LABELS, that is, has no '+'. The name of a job must be. */
 bool txn_label_is_plain(const char *label);

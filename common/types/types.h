@@ -137,8 +137,8 @@ struct type_rules {
     bool only_fractions;
     bool ignores_unknown;         /* leaving out a field that a STRUCT lacks is no loss */
     const struct type_node *tree; /* required for a nested type */
-    struct buf
-        *fault; /* optional and empty; gets the first reason why a nested value is TYPE_INEXACT */
+    /* NULL, or an empty buffer that gets the first reason why a nested value is TYPE_INEXACT. */
+    struct buf *fault;
 };
 
 /* Parses a fixed-width value. Surrounding whitespace is ignored, as in Doris. */

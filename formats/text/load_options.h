@@ -100,8 +100,8 @@ struct load_options {
     bool multi_line; /* by_line is only the default, so a document may span lines */
     bool strip_outer_array;
     bool keep_placeholders;
-    bool
-        documents_as_strings; /* a string for a JSON column holds JSON text, so parsing it is no change */
+    /* A string for a JSON column holds JSON text, so parsing it is no change. */
+    bool documents_as_strings;
     bool has_json_root;
     struct json_path json_root;
     struct json_paths jsonpaths;
