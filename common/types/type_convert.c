@@ -39,6 +39,7 @@ struct convert {
     struct vector *out;
     uint8_t *bad;
     uint64_t flags;
+    bool is_reshaped;
 };
 
 /* Loops pass a local copy of `c`, so that the compiler knows stores cannot alias it. */
@@ -463,6 +464,8 @@ static enum type_parse_result make_document(struct convert *c, struct json_pool 
     if (type_is_nested(c->type)) {
         TG_CHECK(c->rules != NULL && c->rules->tree != NULL);
         result = type_parse_nested(*text, c->rules, scratch);
+        if (result == TYPE_TOO_LONG && c->is_reshaped && scratch->err == 0)
+            result = type_parse_nested_short(*text, c->rules, scratch);
     } else {
         result = check_json(c, pool, (const char *)text->data, (uint32_t)text->len);
         if (result != TYPE_BAD || c->type.kind != TYPE_VARIANT || text->len == 0)
@@ -573,24 +576,37 @@ static void convert_all(struct convert *c)
     }
 }
 
+static uint64_t convert_column(struct convert *c)
+{
+    size_t bytes = 0;
+    if (c->count == 0)
+        return 0;
+    if (c->out->width == 0) {
+        for (uint32_t i = 0; i < c->count; i++)
+            bytes += c->ends[i * c->stride] - c->begins[i * c->stride];
+    }
+    int err = vector_reserve(c->out, c->count, bytes);
+    if (err != 0)
+        return err == TG_LIMIT ? CONVERT_LIMIT : CONVERT_NOMEM;
+    prepare_nulls(c);
+    convert_all(c);
+    if ((c->flags & CONVERT_FAILED) == 0)
+        c->out->rows += c->count;
+    return c->flags;
+}
+
 uint64_t type_convert_column(struct column_type type, const char *text, const uint32_t *begins,
                              const uint32_t *ends, size_t stride, uint32_t count,
                              const struct type_rules *rules, struct vector *out, uint8_t *bad)
 {
-    size_t bytes = 0;
-    if (count == 0)
-        return 0;
-    if (out->width == 0) {
-        for (uint32_t i = 0; i < count; i++)
-            bytes += ends[i * stride] - begins[i * stride];
-    }
-    int err = vector_reserve(out, count, bytes);
-    if (err != 0)
-        return err == TG_LIMIT ? CONVERT_LIMIT : CONVERT_NOMEM;
-    struct convert c = {type, text, begins, ends, stride, count, rules, out, bad, 0};
-    prepare_nulls(&c);
-    convert_all(&c);
-    if ((c.flags & CONVERT_FAILED) == 0)
-        out->rows += count;
-    return c.flags;
+    return convert_column(
+        &(struct convert){type, text, begins, ends, stride, count, rules, out, bad, 0, false});
+}
+
+uint64_t type_convert_reshaped(struct column_type type, const char *text, const uint32_t *begins,
+                               const uint32_t *ends, size_t stride, uint32_t count,
+                               const struct type_rules *rules, struct vector *out, uint8_t *bad)
+{
+    return convert_column(
+        &(struct convert){type, text, begins, ends, stride, count, rules, out, bad, 0, true});
 }

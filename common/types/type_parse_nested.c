@@ -10,15 +10,18 @@
 #include "common/base/utf8.h"
 #include "common/types/type_internal.h"
 #include "common/types/type_nested_default.h"
+#include "common/types/type_reshape.h"
 #include "common/types/type_tree.h"
 
 struct parser {
     const struct type_rules *rules;
     struct buf *out;
     bool is_default;
-    bool lossy;    /* an element became null or was truncated */
-    bool rounded;  /* an element was, or was left out; see type_rules.notes_rounding */
-    bool too_long; /* the output has exceeded STRING_BYTES_MAX */
+    bool lossy;     /* an element became null or was truncated */
+    bool rounded;   /* an element was, or was left out; see type_rules.notes_rounding */
+    bool too_long;  /* the output has exceeded STRING_BYTES_MAX */
+    bool is_short;  /* see type_parse_nested_short */
+    size_t omitted; /* bytes that the short form has left out */
 };
 
 /* ---- Losses ---- */
@@ -130,9 +133,14 @@ static struct items items_within(struct slice text, uint8_t open, uint8_t close)
     return (struct items){text, text.len > 0 ? SPLIT_MORE : SPLIT_LAST};
 }
 
+static bool is_too_long(const struct parser *p)
+{
+    return p->out->len > STRING_BYTES_MAX || p->out->len + p->omitted > RESHAPED_BYTES_MAX;
+}
+
 static bool next_item(struct parser *p, struct items *items, struct slice *item)
 {
-    p->too_long |= p->out->len > STRING_BYTES_MAX;
+    p->too_long |= is_too_long(p);
     if (items->state != SPLIT_MORE || p->too_long)
         return false;
     items->state = split(&items->rest, ',', item);
@@ -180,6 +188,25 @@ static bool unquote(struct parser *p, struct slice *text, struct buf *scratch)
 
 /* ---- Elements. The put_* functions that return false may leave partial output. ---- */
 
+/* Removes the zeros that a widening can add to a printed element. Returns the new length. */
+static size_t shorten(struct column_type type, char *text, size_t len)
+{
+    static const char midnight[] = " 00:00:00";
+    const bool has_point = memchr(text, '.', len) != NULL;
+    size_t kept = len;
+
+    while (text[kept - 1] == '0' && kept > 1)
+        kept--;
+    if (type.kind == TYPE_DOUBLE && !has_point && len - kept > strlen("e1"))
+        return kept + (size_t)snprintf(text + kept, len - kept, "e%zu", len - kept);
+    if (has_point && (type.kind == TYPE_DECIMAL || type.kind == TYPE_DATETIME))
+        len = kept - (text[kept - 1] == '.');
+    if (type.kind == TYPE_DATETIME &&
+        slice_equal_str(slice_of(text + len - strlen(midnight), strlen(midnight)), midnight))
+        len -= strlen(midnight);
+    return len;
+}
+
 /* The key of a MAP is always quoted. It is never rounded or truncated, which could merge entries. */
 static bool put_scalar(struct parser *p, struct column_type type, struct slice text, bool is_key)
 {
@@ -202,7 +229,9 @@ static bool put_scalar(struct parser *p, struct column_type type, struct slice t
     if (result != TYPE_PARSED && result != TYPE_ROUNDED)
         return false;
     p->rounded |= result == TYPE_ROUNDED;
-    size_t len = type_print(type, &value, printed);
+    const size_t full_len = type_print(type, &value, printed);
+    const size_t len = p->is_short && !is_key ? shorten(type, printed, full_len) : full_len;
+    p->omitted += full_len - len;
     if (!is_key && type_json_is_bare(type) && type_is_digit(printed[len - 1])) /* not inf or nan */
         buf_append(p->out, printed, len);
     else
@@ -428,10 +457,17 @@ static bool put_struct(struct parser *p, const struct type_node *node, struct it
     bool ok = match_fields(p, node, items, values);
     buf_append_u8(p->out, '{');
     for (uint32_t at = 1; ok && at < node->size; at += node[at].size) {
+        const struct slice value = values[at].data != NULL ? values[at] : slice_str("null");
+        const size_t start = p->out->len;
+
         json_append_cstr(p->out, node[at].name);
         buf_append_u8(p->out, ':');
-        put_element(p, &node[at], values[at].data != NULL ? values[at] : slice_str("null"));
+        put_element(p, &node[at], value);
         buf_append_u8(p->out, ',');
+        if (p->is_short && is_null(value)) {
+            p->omitted += p->out->len - start;
+            p->out->len = start;
+        }
     }
     close_list(p->out, '}');
     free(values);
@@ -446,28 +482,35 @@ static bool put_nested(struct parser *p, const struct type_node *node, struct sl
     return node->type.kind == TYPE_MAP ? put_map(p, node, items) : put_struct(p, node, items);
 }
 
-static enum type_parse_result parse(struct slice text, const struct type_rules *rules,
-                                    bool is_default, struct buf *out)
+static enum type_parse_result parse(struct slice text, struct parser p)
 {
-    struct parser p = {.rules = rules, .out = out, .is_default = is_default};
-
-    buf_clear(out);
-    bool ok = utf8_valid(text.data, text.len) && put_nested(&p, rules->tree, text);
-    if (p.too_long || out->len > STRING_BYTES_MAX)
+    buf_clear(p.out);
+    bool ok = utf8_valid(text.data, text.len) && put_nested(&p, p.rules->tree, text);
+    if (p.too_long || is_too_long(&p))
         return TYPE_TOO_LONG;
     if (!ok)
         return TYPE_BAD;
-    return p.lossy ? TYPE_INEXACT : p.rounded && rules->notes_rounding ? TYPE_ROUNDED : TYPE_PARSED;
+    return p.lossy                                ? TYPE_INEXACT
+           : p.rounded && p.rules->notes_rounding ? TYPE_ROUNDED
+                                                  : TYPE_PARSED;
 }
 
 enum type_parse_result type_parse_nested(struct slice text, const struct type_rules *rules,
                                          struct buf *out)
 {
-    return parse(text, rules, false, out);
+    return parse(text, (struct parser){.rules = rules, .out = out});
+}
+
+enum type_parse_result type_parse_nested_short(struct slice text, const struct type_rules *rules,
+                                               struct buf *out)
+{
+    return parse(text, (struct parser){.rules = rules, .out = out, .is_short = true});
 }
 
 enum type_parse_result type_parse_nested_default(struct slice text, const struct type_node *tree,
                                                  struct buf *out)
 {
-    return parse(text, &(struct type_rules){.tree = tree}, true, out);
+    const struct type_rules rules = {.tree = tree};
+
+    return parse(text, (struct parser){.rules = &rules, .out = out, .is_default = true});
 }

@@ -136,7 +136,7 @@ static int reserve_rows(struct row_converter *c, uint32_t rows)
 
 static uint64_t convert_range(struct row_converter *c, const struct field_rows *rows,
                               uint32_t field, uint32_t begin, uint32_t end,
-                              const struct type_rules *rules, struct vector *out)
+                              const struct type_rules *rules, bool is_reshaped, struct vector *out)
 {
     size_t at = (size_t)begin * rows->columns + field;
     const uint32_t *path = path_bounds(c, field);
@@ -146,8 +146,9 @@ static uint64_t convert_range(struct row_converter *c, const struct field_rows *
     if (path != NULL) /* a stride of 0 repeats the value */
         return type_convert_column(out->type, (const char *)c->path.text.data, path, path + 1, 0,
                                    end - begin, rules, out, c->bad + begin);
-    return type_convert_column(out->type, rows->text, rows->begins + at, rows->ends + at,
-                               rows->columns, end - begin, rules, out, c->bad + begin);
+    return (is_reshaped ? type_convert_reshaped : type_convert_column)(
+        out->type, rows->text, rows->begins + at, rows->ends + at, rows->columns, end - begin,
+        rules, out, c->bad + begin);
 }
 
 /* Appends a literal \N, which is valid only in a string column. */
@@ -165,22 +166,25 @@ static uint64_t push_literal(struct row_converter *c, uint32_t row, struct vecto
     return err == 0 ? 0 : CONVERT_NOMEM;
 }
 
+/* `target` is NULL unless `out` is the vector of a column. */
 static uint64_t convert_field(struct row_converter *c, const struct field_rows *rows,
-                              uint32_t field, bool exact, const struct type_node *tree,
+                              uint32_t field, bool exact, const struct row_target *target,
                               struct vector *out)
 {
-    const struct type_rules rules = rules_for(c, tree, exact);
+    const struct type_rules rules = rules_for(c, target != NULL ? target->tree : NULL, exact);
+    const bool is_reshaped = target != NULL && target->is_reshaped;
     uint64_t flags = 0;
     uint32_t done = 0;
 
     for (uint32_t i = 0; i < rows->literal_count; i++) {
         if (rows->literals[i].field != field)
             continue;
-        flags |= convert_range(c, rows, field, done, rows->literals[i].row, &rules, out);
+        flags |=
+            convert_range(c, rows, field, done, rows->literals[i].row, &rules, is_reshaped, out);
         flags |= push_literal(c, rows->literals[i].row, out);
         done = rows->literals[i].row + 1;
     }
-    return flags | convert_range(c, rows, field, done, rows->rows, &rules, out);
+    return flags | convert_range(c, rows, field, done, rows->rows, &rules, is_reshaped, out);
 }
 
 static void drop(struct row_converter *c, uint32_t row, enum drop reason, uint32_t target)
@@ -585,7 +589,7 @@ static int convert_values(struct row_converter *c, const struct field_rows *rows
         return err != 0 ? err : column->has_nulls && filter_column(c, rows->rows, index);
     }
     uint64_t flags =
-        convert_field(c, rows, (uint32_t)target->field, is_exact(target), target->tree, column);
+        convert_field(c, rows, (uint32_t)target->field, is_exact(target), target, column);
     if (flags & CONVERT_NOMEM)
         return TG_NOMEM;
     if (flags & CONVERT_LIMIT)

@@ -64,6 +64,7 @@ static int fill_targets(const struct schema *schema, const struct load_options *
             const struct schema_column *column = &schema->columns[i];
             target->name = column->name;
             target->tree = column->tree;
+            target->is_reshaped = column->is_reshaped;
             if (declared_type_open(&target->declared, column) != 0)
                 return TG_NOMEM;
             target->needs_shift = declared_type_is_timestamp(column) &&

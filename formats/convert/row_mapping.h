@@ -29,6 +29,7 @@ struct row_target {
     const char *name; /* points into the schema */
     bool nullable;
     bool is_unique_key; /* identifies the row, so it is never converted with loss */
+    bool is_reshaped;   /* as in the schema */
     bool is_sign;       /* the delete sign */
     bool is_auto;       /* AUTO_INCREMENT: accepts NULL, which is then replaced */
     bool needs_shift;   /* a TIMESTAMP, in a load that has another zone than the table's */

@@ -148,19 +148,53 @@ def test_backup(cluster, tmp_path):
     assert texts(t) == {1: NEW_TEXT, 2: FULL_TEXT}
 
 
-def test_value_that_outgrows_the_limit(cluster, tmp_path):
-    """It stays readable, and a copy of it fails instead of storing NULL."""
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "old, new, element, count",
+    [
+        ("STRUCT<a:INT>", f"STRUCT<a:INT,{'b' * 60}:INT>", {"a": 1}, 20_000),
+        ("INT", "DECIMAL(38,28)", 10, 40_000),
+        ("DATE", "DATETIME(6)", "2026-10-10", 50_000),
+        ("FLOAT", "DOUBLE", 1e14, 100_000),
+    ],
+    ids=["field", "decimal", "datetime", "double"],
+)
+def test_value_that_outgrows_the_limit(cluster, tmp_path, old, new, element, count):
+    """It stays readable, survives an UPDATE of its row, and its backup can be restored."""
     c = cluster(1, 1)
-    t = Table(c, f"(k INT, s ARRAY<STRUCT<a:INT>>, v INT) UNIQUE KEY(k) {BUCKETS}")
-    load(t, {1: json.dumps([{"a": 1}] * 100_000) + "\t0"})
-    t.alter("MODIFY COLUMN s ARRAY<STRUCT<a:INT,b:INT>>")
-    expected = [{"a": 1, "b": None}] * 100_000
-    assert t.rows("_scan")[0]["s"] == typed(t, "arrow")[0] == expected
-    assert "too long" in str(c.sql("UPDATE d.t SET v = 1", fails=True))
-    assert t.rows("_scan")[0]["s"] == expected
+    t = Table(c, f"(k INT, s ARRAY<{old}>, v INT) UNIQUE KEY(k) {BUCKETS}")
+    load(t, {1: json.dumps([element] * count) + "\t0"})
+    t.alter(f"MODIFY COLUMN s ARRAY<{new}>")
+    expected = t.call("_scan?format=csv&columns=s")
+    assert len(expected) > 2**20 and len(typed(t, "arrow")[0]) == count
+    c.sql("UPDATE d.t SET v = 1")
+    c.wait_published()
     backup(c.address(), "create", tmp_path / "b", "-D", "d")
-    other = cluster(1, 1)
-    assert "filtered" in backup(other.address(), "restore", tmp_path / "b", "-D", "d", status=1)
+    backup(c.address(), "restore", tmp_path / "b", "-D", "copy")
+    is_equal = (
+        tide.request(c.address(), "GET", "/api/copy/t/_scan?format=csv&columns=s").text()
+        == expected
+    )
+    assert is_equal  # pytest would take minutes to describe a difference
+
+
+@pytest.mark.long
+def test_values_near_the_limit_of_a_read(cluster, tmp_path):
+    c = cluster(1, 1)
+    t = Table(c, f"(k INT, s ARRAY<STRUCT<a:INT>>, u ARRAY<STRUCT<a:INT>>) UNIQUE KEY(k) {BUCKETS}")
+
+    def row(*counts):  # an element will have 7 kB
+        return "\t".join(["1", *(json.dumps([{"a": 1}] * count) for count in counts)])
+
+    t.load(row(1000, 4500), TABS)
+    wide = f"ARRAY<STRUCT<a:INT,{','.join(f'f{i:061}:INT' for i in range(100))}>>"
+    t.alter(f"MODIFY COLUMN s {wide}, MODIFY COLUMN u {wide}")
+    assert c.load("t", row(1, 5000), TABS | {"strict_mode": "true"})["Status"] == "Fail"
+    backup(c.address(), "create", tmp_path / "b", "-D", "d")
+    backup(c.address(), "restore", tmp_path / "b", "-D", "copy")
+    scans = (tide.request(c.address(), "GET", f"/api/{db}/t/_scan").body for db in ("d", "copy"))
+    (body,) = set(scans)
+    assert len(body) > 2**25
 
 
 def test_number_of_fields_is_bounded(shared):
