@@ -268,7 +268,7 @@ static int match_columns(struct arrow_rows *a)
                            "'%.*s' would be ignored, so deleted rows would be loaded; list it in "
                            "the header 'columns', and use it in 'where' or 'delete'",
                            (int)name.len, name.data);
-        else if (!slice_equal_str(name, "__index_level_0__")) /* pandas adds this by itself */
+        else if (!arrow_reader_is_row_number(column))
             unused = column;
         if (unused == column && load_options_keeps_fields(a->options))
             return load_options_refuse_field(a->options, name, &a->reason);
@@ -339,19 +339,26 @@ static void localize_instant(struct arrow_rows *a, size_t begin, bool with_offse
                    abs((int)offset) / 60 % 60);
 }
 
-/* Partial updates can build a row that is longer than ARROW_TEXT_BYTES_MAX, and its backup must load.
- * So in a long row that limit applies to each value. Binary values double as text. */
+static int print_source(const struct source *source, uint64_t row, struct buf *out)
+{
+    return source->as_binary ? arrow_field_print_binary(source->column, row, out)
+                             : arrow_field_print(source->column, row, source->as_json, out);
+}
+
+/* Partial updates and new fields can build a row that is longer than ARROW_TEXT_BYTES_MAX, and its backup
+ * must load. So in a long row that limit applies to each value. Binary values double as text. */
 static int print_value(struct arrow_rows *a, const struct source *source)
 {
-    struct buf value = BUF_INIT;
-    struct buf *out = a->text.len < ARROW_TEXT_BYTES_MAX / 2 ? &a->text : &value;
+    const size_t begin = a->text.len;
 
-    if (a->text.len > 2 * (size_t)ARROW_BODY_BYTES_MAX)
+    if (begin > 2 * (size_t)ARROW_BODY_BYTES_MAX)
         return TG_TOO_LARGE;
-    const int result = source->as_binary
-                           ? arrow_field_print_binary(source->column, a->row, out)
-                           : arrow_field_print(source->column, a->row, source->as_json, out);
-    if (out == &value) {
+    int result = print_source(source, a->row, &a->text);
+    if (result == TG_TOO_LARGE && begin > 0) {
+        struct buf value = BUF_INIT;
+
+        a->text.len = begin;
+        result = print_source(source, a->row, &value);
         buf_append(&a->text, value.data, value.len);
         buf_close(&value);
     }
