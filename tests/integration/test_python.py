@@ -109,6 +109,9 @@ def test_loads_are_exact_unless_allowed_otherwise(c, client):
         client.load(t, rounded)
     with pytest.raises(tidegate.RequestError, match="coupon"):
         client.load(t, unknown, exact="allow_rounding")
+    for exact in None, 0, "false", "":
+        with pytest.raises(ValueError, match="exact must be"):
+            client.load(t, rounded, exact=exact)
     client.load(t, rounded, exact="allow_rounding")
     client.load(t, unknown, exact=False)
     assert client.read(t, order="key")["d"].to_pylist() == [Decimal("0.30"), 1]

@@ -85,6 +85,14 @@ KEYS = [
     ({"a": [1], "b": ["x"], "c": [b"x"]}, "c,B", "UNIQUE KEY(`c`, `b`)"),
     ({"a`": [1], "ü 'x'": [2]}, "a`", "UNIQUE KEY(`a```)"),
 ]
+# The values of an unnamed pandas index, and whether the table gets a column for them.
+INDEXES = [
+    ([7], False),
+    (pa.array([7], pa.uint8()), False),
+    ([TIME], True),
+    (["a"], True),
+    ([Decimal(7)], True),
+]
 numbers = itertools.count()
 
 
@@ -127,6 +135,26 @@ def test_types(c):
 def test_keys(c, columns, key, clause):
     definition = create_with_both(c, pa.table(columns), key)
     assert clause in definition if clause else "KEY(`" not in definition
+
+
+@pytest.mark.parametrize("values, is_kept", INDEXES)
+def test_unnamed_index(c, values, is_kept):
+    definition = create_with_both(c, pa.table({"k": [1], "__index_level_0__": values}))
+    assert ("__index_level_0__" in definition) == is_kept
+
+
+@pytest.mark.parametrize(
+    "options", [{"partial_columns": True}, {"unique_key_update_mode": "update_fixed_columns"}]
+)
+def test_partial_update(c, options):
+    """The command does the same for text; for Arrow it would need --columns, which --create excludes."""
+    name, options = f"python.t{next(numbers)}", {"create": True, "columns": "k,v", **options}
+    data = pa.table({"k": [1], "v": pa.array([INSTANT], pa.timestamp("us", "UTC"))})
+    with tidegate.connect(c.address()) as client:
+        with pytest.raises(ValueError, match="needs a unique key"):
+            client.load(name, data, **options)
+        client.load(name, data, key="k", **options)
+        assert client.read(name).to_pylist() == data.to_pylist()
 
 
 @pytest.mark.parametrize("kind", REFUSED_TYPES, ids=str)

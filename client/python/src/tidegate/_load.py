@@ -51,12 +51,21 @@ class Load:
     ) -> None:
         if reserved := RESERVED_OPTIONS & options.keys():
             raise TypeError(f"{reserved.pop()} is not an option of this load")
+        if not isinstance(exact, bool) and exact != "allow_rounding":
+            raise ValueError(f'exact must be True, False or "allow_rounding", not {exact!r}')
         self.name = name
         self.source = source
         self._http = http
         self._progress = progress
         # They go into the URL, where a misspelled or unsupported one is refused, not ignored.
         self._options = {**options, "format": "arrow", "exact": None if exact is False else exact}
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether the options ask for a partial update."""
+        if (mode := self._options.get("unique_key_update_mode")) is not None:
+            return str(mode).upper().startswith("UPDATE_")
+        return str(self._options.get("partial_columns")).lower() == "true"
 
     def send(self, **transaction: object) -> dict[str, Any]:
         """Makes one attempt, and returns the response if it was a success."""

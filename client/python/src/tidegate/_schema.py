@@ -22,6 +22,7 @@ NO_SORT_KEYS = ("FLOAT", "DOUBLE", "STRING", "VARBINARY", "ARRAY", "MAP", "STRUC
 REORDERED = "Created by tidegate load, which moved the key to the front"
 # A zone with daylight saving time could not store every instant.
 IN_UTC = "'row_ttl.seconds' = '0', 'row_ttl.time_zone' = 'UTC'"
+MERGE_ON_WRITE = "'enable_unique_key_merge_on_write' = 'true'"
 RESULT_TYPES = {
     "BOOLEAN": pa.bool_(),
     "TINYINT": pa.int8(),
@@ -58,8 +59,19 @@ def identifier(name: str) -> str:
     return "`" + name.replace("`", "``") + "`"
 
 
-def create_statement(name: TableName, schema: pa.Schema, key: Sequence[str]) -> str:
-    """Returns CREATE TABLE for a UNIQUE table, or without `key` for a DUPLICATE table."""
+def create_statement(
+    name: TableName, schema: pa.Schema, key: Sequence[str], is_partial: bool
+) -> str:
+    """Returns CREATE TABLE for a UNIQUE table, or without `key` for a DUPLICATE table.
+    With `is_partial`, the table accepts partial updates."""
+    if is_partial and not key:
+        raise ValueError(
+            f"could not create table {name}: a partial update needs a unique key; name it with key"
+        )
+    schema = pa.schema(field for field in schema if not _is_row_number(field))
+    properties = [MERGE_ON_WRITE] if is_partial else []
+    if any(map(_has_instants, schema.types)):
+        properties.append(IN_UTC)
     columns = [_column_type(field.type, field.name) for field in schema]
     if key:
         keys = [_find_column(schema, column) for column in key]
@@ -79,8 +91,13 @@ def create_statement(name: TableName, schema: pa.Schema, key: Sequence[str]) -> 
         + f" {'UNIQUE' if key else 'DUPLICATE'} KEY({', '.join(names[i] for i in keys)})"
         + ("" if order == sorted(order) else f" COMMENT '{REORDERED}'")
         + ("" if key else " DISTRIBUTED BY RANDOM")
-        + (f" PROPERTIES ({IN_UTC})" if any(map(_has_instants, schema.types)) else "")
+        + (f" PROPERTIES ({', '.join(properties)})" if properties else "")
     )
+
+
+def _is_row_number(field: pa.Field) -> bool:
+    """Whether the field is an unnamed pandas index of integers, which a load leaves out."""
+    return field.name == "__index_level_0__" and types.is_integer(_stored_as(field.type))
 
 
 def _has_instants(kind: pa.DataType) -> bool:

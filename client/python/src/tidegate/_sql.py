@@ -41,6 +41,7 @@ def ensure_table(
     schema: pa.Schema,
     create: bool,
     key: str | Sequence[str] | None,
+    is_partial: bool = False,
 ) -> None:
     """With `create`, makes the table and its database if they are missing. With `key`, checks that
     it is the table's unique key."""
@@ -56,7 +57,7 @@ def ensure_table(
     except RequestError as error:
         if not create or error.cause not in ("UNKNOWN_DATABASE", "UNKNOWN_TABLE"):
             raise
-        statements = [create_statement(name, schema, columns)]
+        statements = [create_statement(name, schema, columns, is_partial)]
         if error.cause == "UNKNOWN_DATABASE":
             statements.insert(0, f"CREATE DATABASE IF NOT EXISTS {identifier(name.db)}")
         for statement in statements:

@@ -113,7 +113,7 @@ class Client:
         If `data` itself raises an exception, the load stores nothing and passes it on.
         """
         load = Load(self._http, TableName.parse(table), Input(data), exact, progress, options)
-        _sql.ensure_table(self._http, load.name, load.source.schema, create, key)
+        _sql.ensure_table(self._http, load.name, load.source.schema, create, key, load.is_partial)
         return load.commit(label)
 
     def transaction(

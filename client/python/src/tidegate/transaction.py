@@ -92,7 +92,7 @@ class Transaction:
             kept = sum(load.source.kept_bytes for load in self._loads)
             source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept)
             load = Load(self._http, name, source, exact, progress, options)
-            _sql.ensure_table(self._http, name, source.schema, create, key)
+            _sql.ensure_table(self._http, name, source.schema, create, key, load.is_partial)
             self._loads.append(load)
             response = self._http.retry(f"load {name}").run(self._send_loads)
             source.detach()
@@ -122,7 +122,11 @@ class Transaction:
         return rows
 
     def sql(self, query: str, **options: Any) -> pa.Table:
-        """Runs a SELECT on the tables as they would be if the precommitted transaction committed now."""
+        """Runs a SELECT on the tables as they would be if the precommitted transaction committed now.
+
+        Tables that the transaction does not load are read as committed. A query that names only
+        such tables succeeds without seeing any row of the transaction.
+        """
         return _sql.execute(
             self._http, query, self.db, is_idempotent=True, **self._own_rows(options)
         )
