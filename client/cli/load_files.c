@@ -35,8 +35,9 @@ struct file_load {
     struct upload *uploads;
     size_t count; /* of open files */
     char label[LABEL_BYTES];
-    uint64_t created_us;         /* of the table */
-    char table_zone[NAME_BYTES]; /* "" if it has none, or the user chose a zone */
+    uint64_t created_us;          /* of the table */
+    char table_zone[NAME_BYTES];  /* "" if it has none, or the user chose a zone */
+    char table_exact[NAME_BYTES]; /* its property, which overrides flags; "" if it has none */
     struct evolution evolution;
     bool is_overtaken; /* with --evolve: someone else has created or altered the table meanwhile */
 };
@@ -112,12 +113,11 @@ static int examine(struct file_load *job, size_t index, const char *path)
             err = tg_fail(msg, TG_INVALID, "it is named twice");
     if (err == 0 && found.repeated_key[0] != '\0') {
         tg_fail(msg, TG_INVALID, "an object has the key for column %s twice", found.repeated_key);
-        if (!job->options->lenient)
+        if (!job->options->lenient || job->table_exact[0] != '\0')
             err = tg_fail(
-                msg, TG_INVALID,
-                "an object has the key for column %s twice; correct the file, or load the first "
-                "value with --lenient",
-                found.repeated_key);
+                msg, TG_INVALID, "an object has the key for column %s twice; correct the file%s",
+                found.repeated_key,
+                job->table_exact[0] != '\0' ? "" : ", or load the first value with --lenient");
         else
             fprintf(stderr, "warning: %s: %s; its first value is loaded\n", path, msg->text);
     }
@@ -223,7 +223,7 @@ static int prepare_existing_table(struct file_load *job)
                        d->db, d->table, options->key);
     if (options->create && !options->quiet)
         printf("Table %s.%s exists, so its columns are used.\n", d->db, d->table);
-    int err = destination_definition(d, job->table_zone, &job->columns.reordered);
+    int err = destination_definition(d, job->table_zone, job->table_exact, &job->columns.reordered);
     if (options->zone != NULL) /* otherwise the table's; in another zone, rows could expire early */
         job->table_zone[0] = '\0';
     return err == 0 && options->evolve ? prepare_evolution(job) : err;
@@ -495,19 +495,42 @@ static bool message_has(const struct json_value *response, const char *text)
     return message.len > 0 && memmem(message.data, message.len, text, strlen(text)) != NULL;
 }
 
-/* Returns what the user can do about a file that has failed, as the end of an error message. */
-static const char *remedy_for(const struct json_value *response)
+/* Names only the flags that the command accepts beside its others, and that the table does not override. */
+static void remedy_for_value(const struct file_load *job, struct buf *out)
 {
+    const struct load_files_options *options = job->options;
+    const bool can_evolve =
+        !options->evolve && !job->survey.own_columns && !job->survey.ignore_unknown;
+    const bool can_round =
+        !options->allow_rounding && !options->lenient && strcmp(job->table_exact, "true") != 0;
+
+    buf_printf(out, "; correct the input, or fit the table to it with %s",
+               can_evolve ? "--evolve" : "ALTER TABLE");
+    if (job->table_exact[0] == '\0')
+        buf_printf(
+            out,
+            ". To lose data instead, use %s--lenient for any value, or --max-filter-ratio to "
+            "skip bad rows",
+            can_round ? "--allow-rounding for fractions, " : "");
+    else if (can_round)
+        buf_append_str(out, ". To lose data instead, use --allow-rounding for fractions");
+}
+
+/* Appends what the user can do about a file that has failed, as the end of an error message. */
+static void remedy_for(const struct file_load *job, const struct json_value *response,
+                       struct buf *out)
+{
+    const bool can_discard = job->table_exact[0] == '\0';
+
     if (message_has(response, LOAD_UNKNOWN_FIELD))
-        return "; add the column with ALTER TABLE, or discard the field with --ignore-unknown";
-    if (message_has(response, LOAD_INEXACT_VALUE))
-        return "; correct the input, or fit the table to it with --evolve. To lose data instead, "
-               "use --allow-rounding for fractions, --lenient for any value, or "
-               "--max-filter-ratio to skip bad rows";
+        buf_printf(out, "; add the column with ALTER TABLE%s",
+                   can_discard ? ", or discard the field with --ignore-unknown" : "");
+    else if (message_has(response, LOAD_INEXACT_VALUE))
+        remedy_for_value(job, out);
     /* An exact load stops at its first bad row, and gives the number of that row. */
-    if (has_bad_rows(response) || message_has(response, DORIS_DATA_QUALITY "row "))
-        return "; correct the bad rows, or skip them with --max-filter-ratio";
-    return "";
+    else if (has_bad_rows(response) || message_has(response, DORIS_DATA_QUALITY "row "))
+        buf_printf(out, "; correct the bad rows%s",
+                   can_discard ? ", or skip them with --max-filter-ratio" : "");
 }
 
 /* Prints what went wrong with a file. */
@@ -612,7 +635,7 @@ static int run_transaction(struct file_load *job)
     const struct load_files_options *options = job->options;
     struct destination *d = &job->destination;
     uint64_t rows = 0;
-    const char *remedy = "";
+    struct buf remedy = BUF_INIT;
     bool is_unchecked = false; /* a participant has ignored the header `exact` */
 
     sigaction(SIGINT, &action, NULL);
@@ -627,18 +650,22 @@ static int run_transaction(struct file_load *job)
         report(upload, response);
         rows += client_json_uint(response, "NumberLoadedRows");
         is_unchecked |= !options->lenient && member_text(response, "Exact").len == 0;
-        if (upload->err != 0 && remedy[0] == '\0')
-            remedy = remedy_for(response);
+        if (upload->err != 0 && remedy.len == 0)
+            remedy_for(job, response, &remedy);
     }
+    TG_CHECK_MEMORY(buf_cstr(&remedy) != NULL);
     if (err == 0 && (!sent || is_unchecked)) {
         destination_end(d, "abort"); /* otherwise the timeout or the next run does it */
-        return tg_fail(
+        err = tg_fail(
             &d->msg, TG_CANCELED, "nothing was loaded%s%s",
             sent ? ", because a participant of an earlier release cannot check that the values are "
                    "stored exactly; finish the upgrade, or use --lenient"
-                 : remedy,
+                 : buf_cstr(&remedy),
             job->columns.inferred ? "; the new table remains" : "");
+        buf_close(&remedy);
+        return err;
     }
+    buf_close(&remedy);
     /* The checks come first, so that the files of a refused load can be loaded again in another set. */
     if (err == 0 && options->checks.count > 0 && (err = check_transaction(job)) != 0)
         return err;

@@ -101,14 +101,16 @@ int destination_show_create(struct destination *d, struct buf *text)
     return query_table(d, "SHOW CREATE TABLE ", 1, text);
 }
 
-int destination_definition(struct destination *d, char zone[NAME_BYTES], bool *reordered)
+int destination_definition(struct destination *d, char zone[NAME_BYTES], char exact[NAME_BYTES],
+                           bool *reordered)
 {
     struct buf text = BUF_INIT;
     int err = destination_show_create(d, &text);
 
-    zone[0] = '\0';
+    zone[0] = exact[0] = '\0';
     if (err == 0) {
         find_time_zone(buf_cstr(&text), zone);
+        (void)find_property(buf_cstr(&text), "exact", exact);
         *reordered = strstr(buf_cstr(&text), "\nCOMMENT \"" COLUMN_LIST_REORDERED) != NULL;
     }
     buf_close(&text);

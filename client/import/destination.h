@@ -23,8 +23,9 @@ int destination_columns(struct destination *destination, struct column_list *col
 /* Replaces `text` with the table's CREATE TABLE statement, terminated. */
 int destination_show_create(struct destination *destination, struct buf *text);
 /* The zone in which the table's row TTL or dynamic partitions read its times; "" without those.
- * Also whether it has the comment COLUMN_LIST_REORDERED. */
-int destination_definition(struct destination *destination, char zone[NAME_BYTES], bool *reordered);
+ * Also its property "exact", or "", and whether it has the comment COLUMN_LIST_REORDERED. */
+int destination_definition(struct destination *destination, char zone[NAME_BYTES],
+                           char exact[NAME_BYTES], bool *reordered);
 /* The default zone of loads. */
 int destination_cluster_zone(struct destination *destination, char zone[NAME_BYTES]);
 int destination_count_rows(struct destination *destination, uint64_t *rows);

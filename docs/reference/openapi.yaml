@@ -2434,7 +2434,8 @@ components:
       in: query
       description: >-
         Reads the tables of this precommitted transaction as they would be if it committed now. Needs the right
-        to commit it. A statement must be a SELECT.
+        to commit it. A statement must be a SELECT. It reads other tables as committed, and succeeds even if it
+        reads no table of the transaction.
       schema: {type: integer, format: int64}
     read_label:
       name: label

@@ -45,6 +45,7 @@ void conversion_report_list_name(char names[UNKNOWN_NAMES_BYTES], struct slice n
     ascii_list_merge(names, UNKNOWN_NAMES_BYTES, text);
 }
 
+/* Quotes no example: users with only SELECT_PRIV see the text, although the load may never commit. */
 void conversion_report_describe(const struct conversion_report *report, struct tg_errmsg *out)
 {
     struct buf text = BUF_INIT;
@@ -55,9 +56,9 @@ void conversion_report_describe(const struct conversion_report *report, struct t
     for (uint32_t i = 0; i < report->entry_count; i++) {
         const struct conversion_entry *entry = &report->entries[i];
 
-        buf_printf(&text, "%scolumn %s: %" PRIu64 " value%s %s, such as \"%s\"",
-                   text.len > 0 ? "; " : "", entry->column, entry->count,
-                   entry->count == 1 ? "" : "s", CHANGES[entry->change], entry->example);
+        buf_printf(&text, "%scolumn %s: %" PRIu64 " value%s %s", text.len > 0 ? "; " : "",
+                   entry->column, entry->count, entry->count == 1 ? "" : "s",
+                   CHANGES[entry->change]);
     }
     const char *all = buf_cstr(&text) != NULL ? buf_cstr(&text) : "";
     tg_fail(out, 0, "%.*s", (int)utf8_prefix_len(all, strlen(all), sizeof out->text - 1), all);

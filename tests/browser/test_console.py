@@ -211,7 +211,7 @@ def test_load_that_changed_a_value_is_listed(c, console):
     page = console(c, "#/failed-loads")
     sees(page, "Values changed")
     click(page, "lossy")
-    sees(page, 'column v: 1 value rounded, such as "2.75"')
+    sees(page, "column v: 1 value rounded")
     page.goto("/ui#/tables/d/rounded")
     click(page, "lossy")
     sees(page, "the nightly run")

@@ -4,6 +4,7 @@
 import contextlib
 import itertools
 import json
+import re
 from datetime import datetime
 from decimal import Decimal
 from pathlib import Path
@@ -415,7 +416,47 @@ def test_command_loses_no_value_unless_asked(c, tmp_path):
     assert [row[0] for row in c.scan("f")] == list("12345")
 
 
+@pytest.mark.parametrize(
+    "exact, flag, suggested",
+    [
+        (None, "--evolve", "--allow-rounding --lenient --max-filter-ratio"),
+        (None, "--columns=k,v", "--allow-rounding --lenient --max-filter-ratio"),
+        (None, "--ignore-unknown", "--allow-rounding --lenient --max-filter-ratio"),
+        (None, "--allow-rounding", "--evolve --lenient --max-filter-ratio"),
+        ("allow_rounding", "--strict", "--evolve --allow-rounding"),
+        ("true", "--strict", "--evolve"),
+        ("true", "--lenient", "--evolve"),
+    ],
+)
+def test_command_suggests_only_flags_that_can_help(c, tmp_path, exact, flag, suggested):
+    table = create(c, "v ARRAY<INT>", exact)
+    (path := tmp_path / "file").write_text(lines({"k": 1, "v": "[x]"}))
+    output = tide.run("tidegate", "load", "--url", c.address(), f"d.{table}", path, flag, status=1)
+    assert re.findall("--[a-z-]+", output.partition("nothing was loaded")[2]) == suggested.split()
+
+
+@pytest.mark.parquet
+def test_only_an_index_of_integers_is_ignored(c, tmp_path):
+    table, index = create(c, "v INT"), "__index_level_0__"
+    numbered, dated = ({"k": [1], "v": [1], index: [value]} for value in (7, datetime(2026, 1, 1)))
+    for encode, headers in (stream, ARROW), (parquet, PARQUET):
+        c.load_ok(table, encode(numbered), headers | EXACT)
+        assert index in refusal(c, table, encode(dated), headers | EXACT)
+        assert c.load_ok(table, encode(dated), headers)["UnknownFieldNames"] == index
+        (path := tmp_path / "file").write_bytes(encode(dated))
+        command = "tidegate", "load", "--url", c.address(), f"d.{table}", path
+        assert f'no column "{index}"' in tide.run(*command, status=1)
+
+
 # ---- Loads that are not exact ----
+
+
+def test_operator_sees_no_uncommitted_value(c):
+    table = create(c, "v VARCHAR(3)")
+    response = c.load_ok(table, "1\tsecret", {"two_phase_commit": "true"})
+    (load,) = c.status(f"/api/_load_errors?table={table}")["loads"]
+    c.end_txn(response, "abort")
+    assert load["message"] == "column v: 1 value truncated"
 
 
 def test_operator_sees_each_load_that_changed_a_value(c):
@@ -439,7 +480,7 @@ def test_operator_sees_each_load_that_changed_a_value(c):
     assert (unknown["label"], unknown["unknown_fields"]) == ("unknown", 2)
     assert "coupon" in unknown["message"]
     assert (changed["label"], changed["changed_values"]) == ("changed", 2)
-    assert 'column v: 1 value rounded, such as "2.75"' in changed["message"]
+    assert "column v: 1 value rounded" in changed["message"]
     assert (failed["status"], failed["changed_values"]) == ("fail", 0)
 
 
