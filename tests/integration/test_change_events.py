@@ -8,7 +8,9 @@ import json
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 
+import pyarrow as pa
 import pytest
 
 import kafka_mock
@@ -439,6 +441,23 @@ def test_logical_types(c):
     events = [event("c", {"k": k, "v": case[1]}, v=case[0]) for k, case in enumerate(cases)]
     c.load_ok(table := create(c), lines(*events), ENVELOPE)
     assert [row[1] for row in rows_of(c, table)] == [case[2] for case in cases]
+
+
+def test_timestamptz_keeps_its_instant(c):
+    """The first two are the same local time in the load's zone."""
+    c.sql(
+        "CREATE TABLE d.instants (k INT PRIMARY KEY, v TIMESTAMP(6), n INT) "
+        "PROPERTIES ('enable_unique_key_merge_on_write' = 'true', "
+        "'row_ttl.seconds' = '0', 'row_ttl.time_zone' = 'UTC')"
+    )
+    texts = "2024-10-27T00:30:00Z", "2024-10-27T01:30:00Z", "2024-06-01T10:00:00.000001+02:00"
+    zoned = named("time.ZonedTimestamp", "string")
+    events = [event("c", {"k": k, "v": text}, v=zoned) for k, text in enumerate(texts)]
+    c.load_ok("instants", lines(*events), ENVELOPE | {"timezone": "Europe/Berlin"})
+    c.wait_published()
+    body = tide.request(c.address(), "GET", "/api/d/instants/_scan?order=key&format=arrow").body
+    stored = pa.ipc.open_stream(body).read_all()["v"].to_pylist()
+    assert stored == list(map(datetime.fromisoformat, texts))
 
 
 DAY = named("time.Date")

@@ -170,7 +170,7 @@ def test_a_backup_keeps_the_instants(c, cluster, tmp_path):
         assert values(read(other, table, db="saved")) == times
 
 
-def test_earlier_versions_keep_their_instants(cluster):
+def test_earlier_versions_keep_their_instants(cluster, tmp_path):
     """The column is dropped, so only those versions show that the zone matters."""
     c = cluster(1, 1, tide.WAIT_VISIBLE)
     c.sql("SET GLOBAL time_zone = 'Asia/Tokyo'")
@@ -194,6 +194,12 @@ def test_earlier_versions_keep_their_instants(cluster):
         for version in 1, 4:
             found = read(c, table, f"_scan?version={version}")
             assert values(found) == instants("2026-01-01T00:00:00Z"), (table, version)
+    c.sql("RESTORE TABLE d.own TO VERSION 1")
+    c.sql("RESTORE TABLE d.shared TO VERSION 1")
+    backup(c.address(), "create", tmp_path / "b", "-D", "d")
+    backup(c.address(), "restore", tmp_path / "b", "-D", "copy")
+    for table in "shared", "own":
+        assert values(read(c, table, db="copy")) == instants("2026-01-01T00:00:00Z"), table
 
 
 def test_a_zone_that_differs_only_before_1970_is_another_zone(c):
