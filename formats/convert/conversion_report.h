@@ -41,7 +41,7 @@ static inline bool conversion_report_has_losses(const struct conversion_report *
 {
     return report->total > 0 || report->unknown > 0;
 }
-/* Describes the losses for an operator, as far as they fit. The text quotes loaded values. */
+/* Describes the losses for an operator, as far as they fit. */
 void conversion_report_describe(const struct conversion_report *report, struct tg_errmsg *out);
 /* Writes the members NumberChangedValues, those about expired rows and unknown fields if there are
  * any and, with `details`, Conversions. */

@@ -73,6 +73,25 @@ static int fail_changed(const struct partition *source, struct tg_errmsg *msg)
                    source->changed);
 }
 
+/* Whether lost disks have left a rowset of the copy on too few replicas for a commit. Repair adds replicas
+ * only to the rowsets of a precommitted transaction, which that of a copy never is. */
+static bool has_lost_quorum(const struct state *state, const struct rebucket *copy)
+{
+    const struct txn *txn = txn_table_find(&state->txns, copy->txn);
+
+    for (uint32_t i = 0; txn != NULL && txn->state == TXN_PREPARE && i < txn->load_count; i++) {
+        for (uint32_t j = 0; j < txn->loads[i].tablet_count; j++) {
+            const struct txn_load_tablet *part = &txn->loads[i].tablets[j];
+            const struct tablet *tablet = catalog_tablet(&state->catalog, part->tablet);
+
+            if (tablet != NULL &&
+                (uint32_t)__builtin_popcount(part->sealed) < tablet_write_quorum(tablet))
+                return true;
+        }
+    }
+    return false;
+}
+
 int rebucket_check_source(const struct state *state, const struct table *table,
                           struct tg_errmsg *msg)
 {
@@ -91,6 +110,8 @@ int rebucket_check_source(const struct state *state, const struct table *table,
         return tg_fail(msg, TG_CONFLICT, "the table's columns have changed; retry");
     if (now.losses != copy->losses)
         return tg_fail(msg, TG_CONFLICT, "data of the partition was declared lost; retry");
+    if (state_has(state, FEATURE_PRECOMMIT_REPAIR) && has_lost_quorum(state, copy))
+        return tg_fail(msg, TG_CONFLICT, "participants have lost the rows that were copied; retry");
     const struct txn *txn =
         copy->phase == COPY_ONCE ? partition_open_txn(state, table, source) : NULL;
     if (txn != NULL)

@@ -489,6 +489,29 @@ static void test_loads_of_a_copy_need_a_common_quorum(void **state)
     assert_int_equal(state_builder_done(&b, copy.txn, copy.rowset, STAGED, 6), TG_QUORUM);
 }
 
+static void replace_disk(node_id node)
+{
+    struct command command = {.type = COMMAND_PARTICIPANT_REJOIN};
+    struct msg_register *message = &command.participant.message;
+
+    message->requested_id = node;
+    message->new_nonce = b.next_nonce++;
+    snprintf(message->node_uuid, sizeof message->node_uuid, "new disk %u", node);
+    assert_int_equal(state_builder_apply(&b, &command), 0);
+}
+
+static void test_starts_over_when_the_copy_has_lost_its_quorum(void **state)
+{
+    (void)state;
+    copy_beside_a_load();
+    replace_disk(2);
+    assert_int_equal(step(), TG_STALE);
+    replace_disk(3);
+    assert_int_equal(step(), 0);
+    assert_int_equal(txn_table_find(&b.state.txns, copy.txn)->state, TXN_ABORTED);
+    assert_int_equal(rebucket_action(table())->copy.restarts, 1);
+}
+
 static void test_starts_over_but_not_forever(void **state)
 {
     (void)state;
@@ -526,6 +549,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_failed_catch_ups_are_repeated_but_not_forever, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_loads_of_a_copy_need_a_common_quorum, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_starts_over_when_the_copy_has_lost_its_quorum, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_starts_over_but_not_forever, setup, teardown),
     };
 
