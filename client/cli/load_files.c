@@ -201,7 +201,8 @@ static int prepare_evolution(struct file_load *job)
         (struct growth){.zone = job->survey.zone,
                         .keeps_markers = job->options->strict,
                         .allows_misfits = job->survey.skips_bad_rows || job->options->lenient,
-                        .allows_rounding = job->options->allow_rounding};
+                        .allows_rounding = job->options->allow_rounding,
+                        .table_forbids_rounding = strcmp(job->table_exact, "true") == 0};
     job->survey.evolution = &job->evolution;
     if (err == 0)
         err = destination_show_create(&job->destination, &definition);
@@ -688,6 +689,30 @@ static int run_transaction(struct file_load *job)
     return 0;
 }
 
+/* Fails if the load that has the user's label had another input. Compares bytes, because only the
+ * server can count the rows, and its count depends on --where and --max-filter-ratio. */
+static int check_same_size(struct file_load *job)
+{
+    struct destination *d = &job->destination;
+    struct load_size earlier;
+    uint64_t bytes = 0;
+    int err = destination_earlier_size(d, &earlier);
+
+    if (err != 0 || !earlier.is_known)
+        return err;
+    for (size_t i = 0; i < job->count; i++)
+        if ((err = upload_add_size(&job->uploads[i], &bytes, &d->msg)) != 0)
+            return tg_wrap(&d->msg, err, "could not read \"%s\"", job->uploads[i].file.path);
+    if (bytes == earlier.bytes)
+        return 0;
+    return tg_fail(&d->msg, TG_REFUSED,
+                   "nothing was loaded: label %s has stored %" PRIu64 " row%s in table %s.%s from "
+                   "an input of %" PRIu64 " bytes, but this input has %" PRIu64
+                   "; load the rows that the table lacks with a new --label",
+                   d->label, earlier.rows, earlier.rows == 1 ? "" : "s", d->db, d->table,
+                   earlier.bytes, bytes);
+}
+
 static int run_job(struct file_load *job, const char *const *paths, size_t count)
 {
     const struct load_files_options *options = job->options;
@@ -719,6 +744,8 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
     if (err == 0)
         return run_transaction(job);
     if (err != TG_EXISTS || (err = destination_check_loaded(d, options->label == NULL)) != 0)
+        return err;
+    if (options->label != NULL && (err = check_same_size(job)) != 0)
         return err;
     if (options->label == NULL) /* only a derived label says what the input was */
         printf("Already loaded (label %s). To load it again, give a new --label.\n", d->label);

@@ -333,7 +333,8 @@ int destination_check_loaded(struct destination *d, bool is_derived)
                               : "the label has committed before");
 }
 
-static int two_phase(struct destination *d, const char *headers)
+/* The caller closes *response, which is NULL unless the server has sent JSON. */
+static int request_two_phase(struct destination *d, const char *headers, struct json_doc **response)
 {
     struct buf target = BUF_INIT;
     struct http_reply reply;
@@ -350,10 +351,44 @@ static int two_phase(struct destination *d, const char *headers)
         err = client_response_error(json_doc_root(doc), &d->msg);
     if (err == 0 && d->txn == 0)
         d->txn = client_json_uint(json_doc_root(doc), "txn_id");
-    json_doc_close(doc);
+    *response = doc;
     http_reply_close(&reply);
     buf_close(&target);
     return err;
+}
+
+static int two_phase(struct destination *d, const char *headers)
+{
+    struct json_doc *response;
+    const int err = request_two_phase(d, headers, &response);
+
+    json_doc_close(response);
+    return err;
+}
+
+/* Only the refusal of a begin or a load describes the earlier load. */
+int destination_earlier_size(struct destination *d, struct load_size *size)
+{
+    char headers[QUERY_BYTES];
+    struct json_doc *response;
+
+    snprintf(headers, sizeof headers, "txn_operation: begin\r\nlabel: %s\r\n", d->label);
+    const int err = request_two_phase(d, headers, &response);
+    const struct json_value *root = response != NULL ? json_doc_root(response) : NULL;
+    const bool is_finished =
+        strcmp(client_json_str(root, "ExistingJobStatus", ""), "FINISHED") == 0;
+
+    *size = (struct load_size){.is_known = json_value_get(root, "ExistingBytes") != NULL,
+                               .rows = client_json_uint(root, "ExistingRows"),
+                               .bytes = client_json_uint(root, "ExistingBytes")};
+    json_doc_close(response);
+    if (err != 0)
+        return is_finished ? 0 : tg_wrap(&d->msg, err, "nothing was loaded");
+    destination_end(d, "abort");
+    return tg_fail(&d->msg, TG_REFUSED,
+                   "nothing was loaded, because label %s has just expired; run the command again "
+                   "only if the table lacks the rows",
+                   d->label);
 }
 
 /* *state is valid until the next request. */

@@ -18,6 +18,13 @@ struct destination {
     struct tg_errmsg msg;
 };
 
+/* What a committed transaction has loaded into the table. */
+struct load_size {
+    bool is_known;  /* false for a label from a backup, and from a node of release 0.3.0 */
+    uint64_t rows;  /* without those that were filtered or not selected */
+    uint64_t bytes; /* as they were sent */
+};
+
 /* Adds the table's columns. TG_NOT_FOUND if the table or its database does not exist. */
 int destination_columns(struct destination *destination, struct column_list *columns);
 /* Replaces `text` with the table's CREATE TABLE statement, terminated. */
@@ -48,6 +55,8 @@ int destination_check_unrestored(struct destination *destination);
  * Its age does not matter if it is derived from the input, because the input is then the same.
  * Such a label is also refused if a truncation or an overwrite may have removed its rows. */
 int destination_check_loaded(struct destination *destination, bool is_derived);
+/* For a label that destination_check_loaded has accepted. */
+int destination_earlier_size(struct destination *destination, struct load_size *size);
 /* `operation` is "commit", "precommit" or "abort". Repeats the request if it gets no response. */
 int destination_end(struct destination *destination, const char *operation);
 /* Commits a precommitted transaction in that way, unless its table has changed since (TG_REFUSED). */

@@ -107,7 +107,8 @@ static void fail(const struct path *path, struct growth *growth, const char *rea
     buf_close(&names);
 }
 
-static void fail_at_value(const struct path *path, struct growth *growth, struct slice text)
+static void fail_at_value(const struct path *path, struct growth *growth, struct slice text,
+                          bool can_round)
 {
     const struct growing_type *node = path->node;
     const struct column_type shown = {.kind = TYPE_VARCHAR, .length = VALUE_SHOWN_MAX};
@@ -128,6 +129,8 @@ static void fail_at_value(const struct path *path, struct growth *growth, struct
     else
         buf_append_str(&reason, ", and no wider type holds both that and the old values; correct "
                                 "the value, or give it another name");
+    if (can_round && !growth->table_forbids_rounding)
+        buf_append_str(&reason, ". To lose digits instead, use --allow-rounding");
     TG_CHECK_MEMORY(buf_cstr(&reason) != NULL);
     fail(path, growth, buf_cstr(&reason));
     buf_close(&reason);
@@ -183,13 +186,19 @@ static bool holds(struct column_type type, struct slice text, const struct growt
     return parse(type, text, growth, &value) == TYPE_PARSED;
 }
 
-/* Whether the load accepts the value by rounding it. */
-static bool rounds(struct column_type type, struct slice text, const struct growth *growth)
+/* Whether the type holds the value once it is rounded. */
+static bool holds_rounded(struct column_type type, struct slice text, const struct growth *growth)
 {
     union type_value value;
 
-    return growth->allows_rounding && (type.kind == TYPE_DECIMAL || type.kind == TYPE_DATETIME) &&
+    return (type.kind == TYPE_DECIMAL || type.kind == TYPE_DATETIME) &&
            parse(type, text, growth, &value) == TYPE_INEXACT;
+}
+
+/* Whether the load accepts the value by rounding it. */
+static bool rounds(struct column_type type, struct slice text, const struct growth *growth)
+{
+    return growth->allows_rounding && holds_rounded(type, text, growth);
 }
 
 static bool try_type(struct column_type *type, struct column_type wider, struct slice text,
@@ -253,6 +262,16 @@ static bool is_missing(struct slice text, const struct growth *growth)
     return text.len == 0 || (!growth->keeps_markers && type_guess_is_marker(text));
 }
 
+/* Whether a value that no type holds would be loaded if rounding were allowed. */
+static bool needs_only_rounding(const struct growing_type *node, struct slice text,
+                                const struct growth *growth)
+{
+    const struct column_type finest = {.kind = TYPE_DATETIME, .scale = DATETIME_SCALE_MAX};
+    const bool can_be_finest = node->fixed_as == NULL && type_widens(node->type, finest);
+
+    return holds_rounded(can_be_finest ? finest : node->type, text, growth);
+}
+
 static void fit_scalar(const struct path *path, struct growth *growth, struct slice text)
 {
     struct growing_type *node = path->node;
@@ -270,7 +289,7 @@ static void fit_scalar(const struct path *path, struct growth *growth, struct sl
     if (node->fixed_as == NULL && widen(&node->type, text, growth))
         mark_changed(path);
     else if (!rounds(node->type, text, growth))
-        fail_at_value(path, growth, text);
+        fail_at_value(path, growth, text, needs_only_rounding(node, text, growth));
 }
 
 /* ---- Values ---- */
@@ -409,7 +428,7 @@ static void add_json(const struct path *path, struct growth *growth, const struc
              (type.kind == TYPE_ARRAY && kind == JSON_ARRAY))
         add_elements(path, growth, value);
     else if (type_is_nested(type) && kind != JSON_STRING)
-        fail_at_value(path, growth, text_of(value, &scratch));
+        fail_at_value(path, growth, text_of(value, &scratch), false);
     else
         add_text(path, growth, text_of(value, &scratch));
     buf_close(&scratch);

@@ -17,6 +17,7 @@ struct growth {
     bool keeps_markers;           /* n/a and the like are values, and not NULL */
     bool allows_misfits;          /* a value that no type holds is left to the load */
     bool allows_rounding;         /* so is one that the load can round */
+    bool table_forbids_rounding;  /* so errors do not suggest it */
 
     uint32_t added; /* columns and fields */
     int err;        /* TG_INVALID or TG_LIMIT once a change is impossible; nothing grows then */

@@ -109,6 +109,28 @@ static void *work(void *data)
     return NULL;
 }
 
+int upload_add_size(const struct upload *upload, uint64_t *bytes, struct tg_errmsg *msg)
+{
+    const struct input_form *form = &upload->form;
+    struct input_pass pass;
+    uint8_t chunk[16 * 1024];
+    size_t n = 0;
+    int err;
+
+    if (form->compression == LOAD_PLAIN && form->encoding == NULL && form->skip == 0) {
+        *bytes += upload->file.size;
+        return 0;
+    }
+    input_pass_open(&pass, &upload->file);
+    struct input_text *text = input_text_open(form, &pass.source);
+    struct load_source *source = input_text_source(text);
+    while ((err = source->read(source, chunk, sizeof chunk, UINT64_MAX, &n, msg)) == 0 && n > 0)
+        *bytes += n;
+    input_text_close(text);
+    input_pass_close(&pass);
+    return err;
+}
+
 void upload_run_threads(size_t count, void *(*run)(void *data), void *data)
 {
     pthread_t threads[UPLOAD_THREADS_MAX];

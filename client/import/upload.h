@@ -30,6 +30,9 @@ struct upload_options {
 /* Returns whether all loads succeeded; the first failure stops the others. Loads begin in the order
  * given, so a later file's row replaces an earlier file's. */
 bool upload_all(const struct upload_options *options, struct upload *uploads, size_t count);
+/* Adds to *bytes the size of the body that the file is sent as. Reads the file if it is converted.
+ * Errors: those of input_text_open. */
+int upload_add_size(const struct upload *upload, uint64_t *bytes, struct tg_errmsg *msg);
 /* Runs `run` on up to `count` threads, one of them the caller's, and waits for all. */
 void upload_run_threads(size_t count, void *(*run)(void *data), void *data);
 

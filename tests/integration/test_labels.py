@@ -205,6 +205,24 @@ def test_responses_have_the_version(cluster):
     assert "was reverted" in begin(c, "t", "both")["msg"]
 
 
+def test_remedy_spares_the_other_tables(cluster):
+    c = start(cluster)
+    for statement in (
+        "REVERT TABLE d.u VERSION 1",
+        "RESTORE TABLE d.u TO VERSION 0",
+        "DROP TABLE d.u",
+    ):
+        label = statement.split()[0] + "_both"
+        txn = c.begin(label)
+        for table in "t", "u":
+            c.precommit(table, b"1\n", {"txn_id": str(txn)})
+        c.end_txn(txn, "commit")
+        c.sql(statement)
+        for message in begin(c, "", label)["msg"], begin(c, "t", label)["msg"]:
+            assert "load only that table's rows with another label" in message
+            assert ("was dropped" if "DROP" in statement else "in table u;") in message
+
+
 def test_verdict_tells_nothing_about_other_tables(cluster):
     c = start(cluster)
     c.create_table("dropped", "k INT")

@@ -183,6 +183,19 @@ def test_rounding_is_the_last_resort(tool):
     assert tool.rows("rounded") == [[1, 0.25, 0.2, "2026-01-01 00:00:00.123456"]]
 
 
+def test_error_suggests_rounding_if_that_helps(tool):
+    def load(x, *flags, status=1):
+        return tool.load("tiny", lines({"id": 2, "x": x}), "--evolve", *flags, status=status)
+
+    tiny = 1.2345678901234567e-7
+    tool.load("tiny", lines({"id": 1, "x": 0.5}), "--create")
+    assert "--allow-rounding" in load(tiny)
+    load(tiny, "--allow-rounding", status=0)
+    assert "--allow-rounding" not in load("text") + load(1e60)
+    tool.c.sql("ALTER TABLE d.tiny SET ('exact' = 'true')")
+    assert "--allow-rounding" not in load(-tiny)
+
+
 def test_loaded_input_changes_nothing(tool):
     tool.load("again", lines({"id": 1}), "--create", "--evolve")
     tool.load("again", lines({"id": 2, "v": 1}), "--create", "--evolve")

@@ -18,7 +18,7 @@ import pyarrow as pa
 import pytest
 
 import tide
-from arrow_streams import parquet
+from arrow_streams import parquet, stream
 
 
 class Tool:
@@ -564,6 +564,29 @@ def test_running_again(tool):
     for expected in "Loaded", "Already used: label left_open":
         assert expected in tool.load("t", "k\n1\n", "--create", "-lleft_open")
     assert "the same table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
+
+
+def test_label_of_another_input(tool):
+    first, second = "k,v\n1,a\n", "k,v\n2,b\n3,c\n"
+    tool.load("t", first, "--create", "-lfirst")
+    error = tool.load("t", second, "-lfirst", status=1)
+    assert "stored 1 row in table d.t from an input of 8 bytes, but this input has 12" in error
+    columns = {"k": [4], "v": ["d"]}
+    retries = [
+        ([first, "", second],),
+        ("",),
+        (second, "--where", "k > 2"),
+        (second + "x,y\n", "--max-filter-ratio=0.5"),
+        (gzip.compress(second.encode()),),
+        (gzip.compress(second.encode("utf-16")),),
+        ("title\n" + second + "4,d\n", "--skip-lines=1"),
+        (parquet(columns),),
+        (stream(columns),),
+    ]
+    for i, arguments in enumerate(retries):
+        for expected in "Loaded", "Already used":
+            assert expected in tool.load("t", *arguments, f"-lretry{i}")
+        assert "this input has 8;" in tool.load("t", first, f"-lretry{i}", status=1)
 
 
 def test_running_again_after_a_partition_was_replaced(tool):

@@ -192,9 +192,51 @@ def test_transaction_ends(c, client, t):
         txn.load(t, frame(4))
         txn.load("made", frame(4), create=True)
     assert txn.versions == {t.removeprefix("d."): 1, "made": 1}
-    with pytest.raises(tidegate.AlreadyCommittedError):
-        client.transaction("d", label="once")
     assert keys(client, t) == [4]
+
+
+def test_transaction_with_a_committed_label(client, c, t):
+    other, unrelated = new_table(c), new_table(c)
+
+    def run(*loads, **options):
+        with client.transaction("d", label="night") as txn:
+            for table, rows in loads:
+                txn.load(table, rows, **options)
+
+    client.load(t, frame(1), label="single")
+    with pytest.raises(tidegate.RequestError, match=f"{other}: .* did not load the same table"):
+        with client.transaction("d", label="single") as txn:
+            txn.load(other, frame(1))
+
+    loads = (t, frame(2)), (other, frame(3)), (t, lambda: reader(frame(4), frame(5)))
+    run(*loads)
+    with pytest.raises(tidegate.AlreadyCommittedError):
+        run(*loads)
+    with pytest.raises(tidegate.AlreadyCommittedError):
+        run(*loads, (t, frame(6)), where="k < 6")
+    with client.transaction("d", label="night") as txn:
+        assert txn.load(other, frame(3)).repeated
+        with pytest.raises(tidegate.AlreadyCommittedError):
+            txn.precommit()
+    for changed, error in [
+        (loads[:2], f"3 rows in {t}, but this transaction has 1"),
+        ((*loads, (other, frame(6))), f"1 rows in {other}, but this transaction has 2"),
+        ((*loads, (unrelated, frame(6))), "did not load the same table"),
+    ]:
+        with pytest.raises(tidegate.RequestError, match=error):
+            run(*changed)
+    assert [keys(client, table) for table in (t, other, unrelated)] == [[1, 2, 4, 5], [3], []]
+
+
+def test_create_needs_a_column(client):
+    with pytest.raises(ValueError, match="the input has no columns"):
+        client.load("d.no_columns", pa.table({}), create=True)
+
+
+def test_producer_name_of_another_table(c, client, t):
+    client.producer(t, "shared").load(frame(1), 1)
+    with pytest.raises(tidegate.StalePositionError, match="belongs to another table"):
+        client.producer(new_table(c), "shared").load(frame(1), 1)
 
 
 def test_if_unchanged(c, client, t):

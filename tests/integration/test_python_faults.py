@@ -137,6 +137,23 @@ def test_transaction_is_repeated(c, proxy, client, t, label, lose):
     assert (txn.versions, keys(client, t)) == ({t[2:]: 1}, [1, 2, 3])
 
 
+def test_label_commits_while_a_transaction_starts_again(c, proxy, client, t):
+    other = new_table(c)
+    label = "taken" + t[2:]
+
+    def rows():
+        if c.load_state(label) == "PREPARE":
+            c.end_txn(txn.id, "abort")
+            client.load(other, frame(1), label=label)
+            proxy.lose_response(LOAD)
+        return frame(1)
+
+    with pytest.raises(tidegate.RequestError, match=f"{t}: .* did not load the same table"):
+        with client.transaction("d", label=label) as txn:
+            txn.load(t, frame(1))
+            txn.load(other, rows)
+
+
 def test_large_transaction_is_not_repeated(c, proxy, client, t):
     with pytest.raises(tidegate.InputConsumedError), client.transaction("d") as txn:
         proxy.lose_response(LOAD)

@@ -4,6 +4,7 @@
 #include "coordinator/machine/state/label_verdict.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
@@ -60,6 +61,42 @@ static int refuse(const struct txn *owner, const char *why, struct tg_errmsg *ms
                    owner->label, owner->id, why);
 }
 
+/* Refuses a label whose rows `table` lacks. Repeating all of a transaction that wrote several tables
+ * would store the rows of the others twice, so the remedy then names the table. */
+static int refuse_undone(const struct txn *owner, const struct table *table, const char *why,
+                         const char *condition, struct tg_errmsg *msg)
+{
+    char text[TG_ERRMSG_MAX];
+
+    if (owner->table_count == 1)
+        snprintf(text, sizeof text, "%s; load the rows with another label%s", why, condition);
+    else
+        snprintf(text, sizeof text,
+                 "%s in table %s; load only that table's rows with another label%s, because the "
+                 "transaction's other tables may still have theirs",
+                 why, table->name, condition);
+    return refuse(owner, text, msg);
+}
+
+static const char *dropped_reason(const struct txn *owner)
+{
+    if (owner->table_count == 1)
+        return is_imported(owner)
+                   ? "whose table was dropped with its rows, or whose rows the restored backup "
+                     "lacks; load them with another label"
+                   : "whose table was dropped with its rows; recover that table, or load them with "
+                     "another label";
+    return is_imported(owner)
+               ? "one of whose tables was dropped with its rows, or had rows that the restored "
+                 "backup "
+                 "lacks; load only that table's rows with another label, because the other tables "
+                 "may "
+                 "still have theirs"
+               : "one of whose tables was dropped with its rows; recover that table, or load only "
+                 "that "
+                 "table's rows with another label, because the other tables may still have theirs";
+}
+
 /* Checks that the transaction loaded each table of the request, and that those tables exist. */
 static int check_tables(const struct state *state, const struct txn *owner,
                         const struct label_request *request, struct tg_errmsg *msg)
@@ -74,13 +111,7 @@ static int check_tables(const struct state *state, const struct txn *owner,
     if (has_all && !request->may_write_others)
         return 0;
     if (may_see_all && has_dropped_table(state, owner))
-        return refuse(owner,
-                      is_imported(owner)
-                          ? "whose table was dropped with its rows, or whose rows the restored "
-                            "backup lacks; load them with another label"
-                          : "whose table was dropped with its rows; recover that table, or load "
-                            "them with another label",
-                      msg);
+        return refuse(owner, dropped_reason(owner), msg);
     return has_all
                ? 0
                : refuse(owner,
@@ -92,22 +123,18 @@ static int check_tables(const struct state *state, const struct txn *owner,
 /* Checks that nothing has undone or lost what the transaction wrote to the table. */
 static int check_rows(const struct txn *owner, const struct table *table, struct tg_errmsg *msg)
 {
-    static const char unknown[] = "whose rows may have been undone or lost; check the table, and "
-                                  "load the rows with another label if they are missing";
     const enum undo_status status = label_undo_status(owner, table, table->committed);
 
-    if (status == UNDO_NONE)
-        return table_version_is_lost(table, txn_table_version(owner, table->id))
-                   ? refuse(owner, unknown, msg)
-                   : 0;
-    if (status == UNDO_UNKNOWN || is_imported(owner))
-        return refuse(owner, unknown, msg);
-    return refuse(owner,
-                  status == UNDO_REVERTED
-                      ? "which was reverted; load the rows with another label"
-                      : "which a restore of an earlier version has undone; load the rows with "
-                        "another label",
-                  msg);
+    if (status == UNDO_NONE && !table_version_is_lost(table, txn_table_version(owner, table->id)))
+        return 0;
+    if (status == UNDO_NONE || status == UNDO_UNKNOWN || is_imported(owner))
+        return refuse_undone(owner, table, "whose rows may have been undone or lost",
+                             " if a check shows that they are missing", msg);
+    return refuse_undone(owner, table,
+                         status == UNDO_REVERTED
+                             ? "which was reverted"
+                             : "which a restore of an earlier version has undone",
+                         "", msg);
 }
 
 /* A job may reuse a label after label_keep_s, so a repetition is then no proof of a retry. */

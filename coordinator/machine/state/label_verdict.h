@@ -22,8 +22,8 @@ struct label_request {
 /* Judges the request, given the committed transaction that has its label. Returns
  * - 0 if the request is a retry whose rows are stored, which is reported as FINISHED, and fills in
  *   `stored`;
- * - TG_EXISTS otherwise. The message names no table, and matches nothing that connectors look for.
- *   Its cause is CAUSE_OLD_LABEL if only the age of the label is at fault. */
+ * - TG_EXISTS otherwise. The message names a table only if the user may load it, and matches nothing
+ *   that connectors look for. Its cause is CAUSE_OLD_LABEL if only the age of the label is at fault. */
 int label_judge(const struct state *state, const struct txn *owner,
                 const struct label_request *request, struct stored_load *stored,
                 struct tg_errmsg *msg);

@@ -67,6 +67,11 @@ class Load:
             return str(mode).upper().startswith("UPDATE_")
         return str(self._options.get("partial_columns")).lower() == "true"
 
+    @property
+    def is_filtered(self) -> bool:
+        """Whether the options let the server store fewer rows than the input has."""
+        return any(self._options.get(name) is not None for name in FILTERING_OPTIONS)
+
     def send(self, **transaction: object) -> dict[str, Any]:
         """Makes one attempt, and returns the response if it was a success."""
         target = route(*self.name, "_load", **self._options, **transaction)
@@ -121,8 +126,7 @@ class Load:
 
     def _check_same_size(self, earlier: LoadResult) -> None:
         """Notices a batch that has grown under its label. The server does not compare the rows."""
-        is_filtered = any(self._options.get(name) is not None for name in FILTERING_OPTIONS)
-        if earlier.rows is None or is_filtered:
+        if earlier.rows is None or self.is_filtered:
             return
         if (rows := self.source.count_rows()) != earlier.rows:
             raise RequestError(

@@ -69,6 +69,11 @@ def create_statement(
             f"could not create table {name}: a partial update needs a unique key; name it with key"
         )
     schema = pa.schema(field for field in schema if not _is_row_number(field))
+    if len(schema) == 0:
+        raise ValueError(
+            f"could not create table {name}: the input has no columns; pass a frame that has them, "
+            "even if it has no rows"
+        )
     properties = [MERGE_ON_WRITE] if is_partial else []
     if any(map(_has_instants, schema.types)):
         properties.append(IN_UTC)

@@ -123,8 +123,9 @@ class Client:
 
         Args:
             db: The database.
-            label: Names the transaction. If one with this label has committed, the call raises
-                AlreadyCommittedError.
+            label: Names the transaction. If one with this label has committed, no rows are sent,
+                and the precommit or commit raises AlreadyCommittedError. If that transaction
+                lacked one of the tables, or had another number of rows, RequestError is raised.
             timeout: Seconds until the server aborts the transaction, unless it has precommitted.
             if_unchanged: The commit raises ConflictError if a table that the transaction loads has
                 changed since the precommit. What was read in between is then what is committed.

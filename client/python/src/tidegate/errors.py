@@ -24,7 +24,7 @@ class ConflictError(RequestError):
 
 
 class AlreadyCommittedError(RequestError):
-    """A transaction with this label has committed before, so its work need not be repeated."""
+    """A transaction with this label has loaded these tables before, so nothing was stored again."""
 
 
 class UnavailableError(Error):

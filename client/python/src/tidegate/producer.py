@@ -135,7 +135,11 @@ class Producer:
             return self._timeline(self._table, limit=1)
         timeline = self._check_not_undone(self._table)
         if timeline["created_us"] != self._record["created_us"]:
-            raise self._stale(f"{self._table} was replaced by another table of that name")
+            raise self._stale(
+                "that position belongs to another table; if this name is that of another table's "
+                f"producer, choose a new name, and do not call reset(). Otherwise {self._table} "
+                "was replaced"
+            )
         if timeline.get("expired_us", 0) > self._record["checked_us"]:
             raise self._stale(f"the history of {self._table} since the last commit has expired")
         return timeline

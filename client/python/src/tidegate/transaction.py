@@ -4,6 +4,9 @@
 The server cannot repeat one load of a transaction: if a load gets no response, its rows may be in
 the transaction or not. The client therefore aborts that transaction, begins another with the same
 label, and sends all loads again. Only the last one is ever asked to commit.
+
+If the label has committed before, no rows are sent. That transaction may have had other tables or
+rows, so each load is compared with it, and only the precommit or commit reports the repetition.
 """
 
 import contextlib
@@ -60,6 +63,8 @@ class Transaction:
         self._must_restart = False
         self._may_have_begun = False
         self._has_failed = False
+        self._is_repeated = False  # the label has committed, and `id` is that transaction's
+        self._earlier_rows: dict[TableName, int] = {}  # of that transaction, where they are known
         http.retry(f"begin transaction {self.label!r}").run(self._begin)
 
     def __enter__(self) -> Self:
@@ -92,10 +97,13 @@ class Transaction:
             kept = sum(load.source.kept_bytes for load in self._loads)
             source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept)
             load = Load(self._http, name, source, exact, progress, options)
-            _sql.ensure_table(self._http, name, source.schema, create, key, load.is_partial)
+            if not self._is_repeated:
+                _sql.ensure_table(self._http, name, source.schema, create, key, load.is_partial)
             self._loads.append(load)
             response = self._http.retry(f"load {name}").run(self._send_loads)
             source.detach()
+            if self._is_repeated:
+                return LoadResult(self.label, source.count_rows(), None, True, response)
         return load_result(self.label, response)
 
     def precommit(self) -> None:
@@ -176,7 +184,7 @@ class Transaction:
         self._require("read", "precommitted")
         return {**options, "txn_id": self.id}
 
-    # Each of the next five makes one attempt, and raises Transient if it should be repeated.
+    # Each of the next six makes one attempt, and raises Transient if it should be repeated.
 
     def _begin(self) -> None:
         try:
@@ -190,7 +198,8 @@ class Transaction:
             self._may_have_begun = False
             return
         if existing == "FINISHED":
-            raise AlreadyCommittedError(f"transaction {self.label!r} has already committed")
+            self.id, self._is_repeated = int(response["txn_id"]), True
+            return
         if existing is None:
             raise error
         # Whether our lost request began it or another client did, it is unsafe to join.
@@ -216,6 +225,10 @@ class Transaction:
             self._must_restart, self._sent = False, 0
         response = {}
         for load in self._loads[self._sent :]:
+            if self._is_repeated:
+                response = self._confirm(load.name)
+                self._sent += 1
+                continue
             self._must_restart = True  # unless the load is known to be in the transaction
             try:
                 response = load.send(txn_id=self.id, two_phase_commit=True)
@@ -226,9 +239,37 @@ class Transaction:
             self._sent += 1
         return response
 
+    def _confirm(self, name: TableName) -> dict[str, Any]:
+        """Raises unless the table has the rows of the earlier transaction, and notes their number."""
+        try:
+            target = route(self.db, "get_load_state", label=self.label, table=name.table)
+            if self._http.call("GET", target) != "FINISHED":
+                raise RequestError(
+                    f"a leader of an earlier release cannot tell whether {name} has the rows of "
+                    f"label {self.label!r}; check the table, or finish the upgrade"
+                )
+            # Only a refused begin has the number. If the label has just expired, one succeeds,
+            # and times out.
+            response, error = self._request("begin", name.table, label=self.label, timeout="1")
+        except Transient as failure:
+            failure.may_have_applied = False
+            raise
+        except RequestError as refused:
+            message = f"could not load {name}: {refused}"
+            raise RequestError(message, refused.status, refused.cause) from None
+        if response.get("ExistingJobStatus") != "FINISHED":
+            raise error or RequestError(f"could not load {name}: label {self.label!r} has expired")
+        if "ExistingRows" in response:
+            self._earlier_rows[name] = int(response["ExistingRows"])
+        return response
+
     def _advance(self, operation: str, **headers: str) -> dict[str, Any]:
         """Precommits or commits, but never a transaction that lacks one of the loads."""
         self._send_loads()
+        if self._is_repeated:
+            self._check_same_sizes()
+            self.state = "committed"
+            raise AlreadyCommittedError(f"transaction {self.label!r} has already committed")
         response, error = self._request(operation, txn_id=str(self.id), **headers)
         if error is None or _reported_state(error) in ("committed", "visible"):
             return response
@@ -238,14 +279,29 @@ class Transaction:
         raise error
 
     def _abort(self) -> None:
+        if self._is_repeated:
+            return
         _, error = self._request("abort", txn_id=str(self.id))
         if error is not None and _reported_state(error) != "aborted":
             raise error
 
+    def _check_same_sizes(self) -> None:
+        """Notices a table whose batch has changed under the label. The server does not compare rows."""
+        for name, earlier in self._earlier_rows.items():
+            loads = [load for load in self._loads if load.name == name]
+            if any(load.is_filtered for load in loads):
+                continue
+            if (rows := sum(load.source.count_rows() for load in loads)) != earlier:
+                raise RequestError(
+                    f"nothing was loaded: label {self.label!r} has stored {earlier} rows in {name}, "
+                    f"but this transaction has {rows}; load only the rows that its tables lack "
+                    "with another label"
+                )
+
     def _request(
-        self, operation: str, **headers: str
+        self, operation: str, *table: str, **headers: str
     ) -> tuple[dict[str, Any], RequestError | None]:
-        target = route(self.db, "_stream_load_2pc")
+        target = route(self.db, *table, "_stream_load_2pc")
         response = self._http.send("PUT", target, headers={"txn_operation": operation, **headers})
         body = expect(response, "status")
         succeeded = body["status"] == "Success"
