@@ -10,7 +10,7 @@ static bool validate_column(void *record)
 {
     const struct schema_column *column = record;
     return schema_validate_type(column, NULL) == 0 && column->name[0] != '\0' &&
-           schema_initial_fits(column) && (!column->is_reshaped || column->tree != NULL) &&
+           schema_initial_fits(column) && (!column->is_reshaped || column->tree_size > 0) &&
            column->is_binary == (column->type.kind == TYPE_VARBINARY) &&
            (column->default_kind == DEFAULT_TEXT) == (column->default_text != NULL);
 }
