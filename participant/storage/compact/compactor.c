@@ -744,7 +744,10 @@ static bool examine(struct compactor *c, struct tablet_work *tablet, uint64_t no
     tablet->table = state.table;
     tablet->keyed |= state.manifest->keyed;
     tablet->tail_bytes = version_map_bytes(&state.map, state.manifest->flushed, state.visible);
-    tablet->flush_due = compaction_tail_has(&state, tablet->compact_version) ||
+    /* Merges keep expired tombstones while the tail is packed, so a clean could not finish. */
+    const bool delays_clean = clean_requested(tablet) && changelog_tail_is_packed(&state) &&
+                              compaction_tail_has(&state, state.visible);
+    tablet->flush_due = delays_clean || compaction_tail_has(&state, tablet->compact_version) ||
                         compaction_flush_is_due(o, &state, tablet->keyed, idle);
     tablet->backlog = (struct tablet_backlog){
         tablet->id, compaction_tail(&state).count,

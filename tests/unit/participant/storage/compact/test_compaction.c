@@ -807,6 +807,33 @@ static void test_orders(void **state)
     check_local_scans();
 }
 
+/* With compaction disabled, only the clean itself can have the rest of the runs rebuilt. */
+static void test_clean_finishes_while_runs_are_rebuilt(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(5);
+    for (int32_t k = 0; k < 4; k++)
+        load_one(k, true);
+    assert_int_equal(flush(first), 0);
+    struct compaction work = begin_work(first);
+    assert_int_equal(changelog_pack(local->tablets, &work.state, &(struct pack_stats){0}), 0);
+    tablet_state_close(&work.state);
+    work = begin_work(first);
+    tablet_set_discard_runs(local->tablets, &work.state);
+    tablet_state_close(&work.state);
+    first->flush_rows = 7;
+    assert_int_equal(flush(first), 0);
+    assert_in_range(manifest()->flushed, 2, world.version - 1);
+    expire(2, 0);
+    local->flush_rowsets = 0;
+    struct compactor *compactor = compactor_open(local);
+    carry_out(compactor, 0, 1);
+    compactor_close(compactor);
+    assert_int_equal(manifest()->flushed, world.version);
+    check_local_scans();
+}
+
 static void test_cleaning_may_use_the_reserve(void **state)
 {
     uint64_t free_bytes, total_bytes;
@@ -889,6 +916,7 @@ int main(void)
         cmocka_unit_test_teardown(test_expired_reads_fail, close_world),
         cmocka_unit_test_teardown(test_clean_between_plan_and_merge, close_world),
         cmocka_unit_test_teardown(test_orders, close_world),
+        cmocka_unit_test_teardown(test_clean_finishes_while_runs_are_rebuilt, close_world),
         cmocka_unit_test_teardown(test_cleaning_may_use_the_reserve, close_world),
     };
 
