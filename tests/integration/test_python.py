@@ -307,10 +307,10 @@ def test_producer_resumes_and_is_fenced(client):
         second.load(overtaken, {"offset": 2})
     assert keys(client, "d.events") == [1]
     client.sql("DROP TABLE d._producer_events")
-    anew = client.producer("d.events", "events")
-    assert anew.position is None
-    anew.load(frame(3), 3)
-    assert (anew.position, keys(client, "d.events")) == (3, [1, 3])
+    restarted = client.producer("d.events", "events")
+    assert restarted.position is None
+    restarted.load(frame(3), 3)
+    assert (restarted.position, keys(client, "d.events")) == (3, [1, 3])
 
 
 @pytest.mark.parametrize(

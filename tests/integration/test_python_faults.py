@@ -87,7 +87,9 @@ def test_function_that_does_not_start_again(proxy, client, t):
     results = iter([reader(LARGE), reader()])  # like a query over a stream
     for function in lambda: same, lambda: next(results):
         proxy.lose_request(LOAD)
-        with pytest.raises(tidegate.InputConsumedError, match="build the stream anew"):
+        with pytest.raises(
+            tidegate.InputConsumedError, match="build the stream again at each call"
+        ):
             client.load(t, function, overwrite=True)
     assert keys(client, t) == [1]
 

@@ -154,7 +154,7 @@ class Input:
 def _not_rebuilt(result: str) -> InputConsumedError:
     return InputConsumedError(
         f"could not repeat the load, because the function returned {result}; it must build the "
-        "stream anew at each call"
+        "stream again at each call"
     )
 
 

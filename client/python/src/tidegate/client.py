@@ -96,7 +96,7 @@ class Client:
             data: A frame of pandas, Polars or pyarrow, a dict of columns, an Arrow stream such as
                 a DuckDB relation, or an iterable of frames. A stream need not fit into memory,
                 but can be retried only within its first 64 MiB. To retry a larger one, pass a
-                function that builds it anew at each call.
+                function that builds a new one at each call.
             label: Names the batch, so that a later call with the same label stores nothing.
             create: Creates the table and its database if they are missing.
             key: The columns of the table's unique key. A new table without one keeps every row.
