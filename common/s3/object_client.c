@@ -371,6 +371,11 @@ const char *object_etag(struct object_client *client, const char *url)
                : "";
 }
 
+const char *object_last_etag(const struct object_client *client)
+{
+    return transfer_header(&client->transfer, "ETag");
+}
+
 int object_delete(struct object_client *client, const char *url, struct tg_errmsg *msg)
 {
     const int err = transfer_call(&client->transfer,

@@ -49,6 +49,9 @@ int object_copy(struct object_client *client, const char *from, const char *url,
                 struct tg_errmsg *msg);
 /* The ETag of an object on S3, or "" after any error. Valid until the next operation. */
 const char *object_etag(struct object_client *client, const char *url);
+/* The ETag in the response to a successful download or upload, or "" if it had none, as after an
+ * upload in parts. Sends no request. Valid until the next operation. */
+const char *object_last_etag(const struct object_client *client);
 /* Succeeds if the object does not exist. */
 int object_delete(struct object_client *client, const char *url, struct tg_errmsg *msg);
 

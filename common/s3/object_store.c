@@ -13,6 +13,7 @@
 
 #include "common/base/check.h"
 #include "common/base/whole_file.h"
+#include "common/s3/object_cache.h"
 #include "common/s3/object_client.h"
 #include "common/source/export_location.h"
 
@@ -28,6 +29,9 @@ struct object_store {
     struct object_client *client; /* NULL for a folder */
     size_t root_len;              /* of the part of `url` that ends with the allowed folder */
     const atomic_bool *stop;
+    const char *endpoint;
+    struct object_cache *cache;
+    bool (*is_cached)(const char *name);
 };
 
 /* Valid until the next call. */
@@ -203,6 +207,37 @@ static int find_root(struct object_store *s, const char *folders, struct tg_errm
                    path);
 }
 
+/* ---- The cache of objects on S3 ---- */
+
+static bool uses_cache(const struct object_store *s, const char *name)
+{
+    return s->client != NULL && s->cache != NULL && s->is_cached(name);
+}
+
+static struct object_cache_key key_of(struct object_store *s, const char *name)
+{
+    return (struct object_cache_key){.endpoint = s->endpoint, .url = url_of(s, name)};
+}
+
+/* Replaces `out` with the cached copy. Returns whether the server still has the same bytes. */
+static bool read_cached(struct object_store *s, const char *name, size_t max, struct buf *out)
+{
+    char etag[OBJECT_VERSION_BYTES];
+
+    return object_cache_get(s->cache, key_of(s, name), max, out, etag) &&
+           strcmp(object_etag(s->client, url_of(s, name)), etag) == 0;
+}
+
+/* Caches an object that has just been added. An upload in parts returns no ETag header, but nobody
+ * else writes that name, so the ETag can be requested afterwards. */
+static void cache_added(struct object_store *s, const char *name, struct slice bytes)
+{
+    const char *etag = bytes.len > OBJECT_PART_BYTES ? object_etag(s->client, url_of(s, name))
+                                                     : object_last_etag(s->client);
+
+    object_cache_put(s->cache, key_of(s, name), bytes, etag);
+}
+
 /* ---- Both kinds ---- */
 
 int object_store_open(const struct object_store_options *options, struct object_store **store,
@@ -212,6 +247,9 @@ int object_store_open(const struct object_store_options *options, struct object_
     const int err = export_location_parse(options->location, s->url, msg);
 
     s->stop = options->s3.stop;
+    s->endpoint = options->s3.settings.endpoint;
+    s->cache = options->cache;
+    s->is_cached = options->is_cached;
     if (err != 0)
         return err;
     return strncmp(s->url, FILE_SCHEME, strlen(FILE_SCHEME)) == 0
@@ -234,9 +272,13 @@ const char *object_store_url(const struct object_store *s)
 int object_store_get(struct object_store *s, const char *name, size_t max, struct buf *out,
                      struct tg_errmsg *msg)
 {
+    if (uses_cache(s, name) && read_cached(s, name, max, out))
+        return 0;
     const int err = s->client != NULL ? object_get_whole(s->client, url_of(s, name), max, out, msg)
                                       : from_errno(read_file(s, name, max, out), msg);
 
+    if (err == 0 && uses_cache(s, name))
+        object_cache_put(s->cache, key_of(s, name), buf_slice(out), object_last_etag(s->client));
     return explain(s, err, "read", name, msg);
 }
 
@@ -246,6 +288,8 @@ int object_store_add(struct object_store *s, const char *name, struct slice byte
     const int err = s->client != NULL ? object_put(s->client, url_of(s, name), bytes, msg)
                                       : from_errno(write_file(s, name, NULL, false, bytes), msg);
 
+    if (err == 0 && uses_cache(s, name))
+        cache_added(s, name, bytes);
     return explain(s, err, "write", name, msg);
 }
 
@@ -264,6 +308,8 @@ int object_store_create(struct object_store *s, const char *name, const char *sc
     const int err = s->client != NULL ? object_create(s->client, url_of(s, name), bytes, msg)
                                       : from_errno(write_file(s, scratch, name, false, bytes), msg);
 
+    if (err == 0 && uses_cache(s, name))
+        object_cache_put(s->cache, key_of(s, name), bytes, object_last_etag(s->client));
     return explain(s, err, "create", name, msg);
 }
 
@@ -289,6 +335,8 @@ int object_store_delete(struct object_store *s, const char *name, struct tg_errm
     const int err = s->client != NULL ? object_delete(s->client, url_of(s, name), msg)
                                       : from_errno(delete_file(s, name), msg);
 
+    if (uses_cache(s, name))
+        object_cache_remove(s->cache, key_of(s, name));
     return explain(s, err, "delete", name, msg);
 }
 

@@ -8,6 +8,8 @@
 
 #include "common/s3/object_options.h"
 
+struct object_cache;
+
 /* Everything is borrowed. */
 struct object_store_options {
     const char *location; /* s3://bucket/prefix, file:///path or /path */
@@ -15,6 +17,10 @@ struct object_store_options {
      * below them is followed. */
     const char *folders;
     struct object_options s3;
+    /* Optional, and only for S3: keeps copies of the objects whose names `is_cached` accepts, as they
+     * are read, added or created. A read then only asks the server whether the copy is current. */
+    struct object_cache *cache;
+    bool (*is_cached)(const char *name);
 };
 
 struct object_store;

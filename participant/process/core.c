@@ -240,9 +240,9 @@ static int open_store(struct participant_core *core, struct tg_errmsg *msg)
     core->heartbeat.disk_reserve_bytes = options.disk_reserve_bytes;
     int err = store_open(core->env.options->data_dir, &options, &core->store, msg);
     if (err == 0) {
-        static const char *const entries[] = {"lock",         "reserve",        "meta",
-                                              "blocks-64k",   "blocks-256k",    "error_log",
-                                              "coordinators", STORE_INTENT_LOG, NULL};
+        static const char *const entries[] = {
+            "lock",      "reserve",      "meta",           "blocks-64k",   "blocks-256k",
+            "error_log", "coordinators", STORE_INTENT_LOG, "export_cache", NULL};
 
         private_dir_tighten(core->env.options->data_dir, entries);
         err = tablet_set_open(core->store, &core->tablets);

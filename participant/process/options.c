@@ -103,6 +103,10 @@ const struct config_option participant_option_table[] = {
          "Comma-separated absolute paths below which exports may write. All participants must see "
          "the same files there. Empty allows only S3.",
          NULL),
+    BYTES(export_cache_bytes, 0, 64 * GIB, "4g",
+          "Disk space for copies of the files that exports read from S3 in every round, about 8 "
+          "bytes for each row of a table with updates; 0 disables the cache.",
+          NULL),
 
     NUMBER(scans_max, 1, 4096, "64", "Maximum concurrent reads; further ones are queued.", "Reads"),
     NUMBER(sql_statements_max, 1, 4096, "32",

@@ -63,6 +63,7 @@ struct participant_options {
     struct host_policy job_hosts;
     struct identity_scope job_identity;
     char export_folders[4096];
+    uint64_t export_cache_bytes;
 
     uint64_t sql_statements_max;
     uint64_t sql_memory_bytes;

@@ -25,6 +25,7 @@
 #include "common/net/fd_limit.h"
 #include "common/net/watchdog.h"
 #include "common/s3/credentials_cache.h"
+#include "common/s3/object_cache.h"
 #include "participant/api/api.h"
 #include "participant/connector/thrift_server.h"
 #include "participant/process/core.h"
@@ -48,6 +49,7 @@ struct participant {
     struct task_source kafka;
     struct object_options objects; /* what all jobs share */
     struct export_resources exports;
+    struct thread_pool *cache_trimmer;
     struct sql_service *sql;
     struct memory_budget memory, sql_memory;
     struct inbound_memory client_memory;
@@ -200,6 +202,31 @@ static void open_api(struct participant *p)
                                     (unsigned)p->options->scans_max);
 }
 
+static uint64_t trim_export_cache(void *cache)
+{
+    enum { TRIM_MS = 30000 };
+
+    object_cache_trim(cache);
+    return TRIM_MS;
+}
+
+static void open_export_cache(struct participant *p)
+{
+    char dir[OPTION_PATH_BYTES + 16];
+
+    snprintf(dir, sizeof dir, "%s/export_cache", p->options->data_dir);
+    /* The cache gives up its space before any load is refused for the lack of it. */
+    p->exports.cache = object_cache_open(
+        &(struct object_cache_options){.dir = dir,
+                                       .bytes_max = p->options->export_cache_bytes,
+                                       .free_bytes_min = 2 * p->core.loads.spools.free_bytes_min,
+                                       .clock = p->core.env.clock});
+    const struct thread_pool_options trimmer = {
+        .threads_min = 1, .threads_max = 1, .on_idle = trim_export_cache, .data = p->exports.cache};
+
+    p->cache_trimmer = thread_pool_open(&trimmer, THREAD_POOL_BACKGROUND);
+}
+
 static void open_tasks(struct participant *p)
 {
     struct task_source sources[JOB_KINDS] = {[BROKER_LOAD] = object_source(&p->objects)};
@@ -213,6 +240,7 @@ static void open_tasks(struct participant *p)
                                            .hosts = &p->options->job_hosts,
                                            .keys = p->objects.keys,
                                            .folders = p->options->export_folders};
+    open_export_cache(p);
     sources[EXPORT_JOB] = export_source(&p->exports);
     p->tasks = task_service_open(&p->core.loads, sources, (unsigned)p->options->job_tasks_max);
 }
@@ -334,6 +362,8 @@ static void refresh_metrics(void *data)
     metrics_set_counter("tidegate_loads_overload_refused_total",
                         "loads that were refused or given up before admission",
                         p->core.loads.overload_refusals);
+    metrics_set_gauge("tidegate_export_cache_bytes", "disk space used of export_cache_bytes",
+                      object_cache_bytes(p->exports.cache));
     metrics_set_gauge("tidegate_read_pins", "reads that protect a version from clean",
                       read_pins_count(&p->core.pins));
     uint64_t open_rowsets;
@@ -520,6 +550,7 @@ static void close_workers(struct loop_work *work)
 
     task_service_close(p->tasks);
     kafka_source_close(&p->kafka);
+    thread_pool_close(p->cache_trimmer);
     credentials_cache_close(p->objects.keys);
     sql_service_join(p->sql);
     thread_pool_close(p->api.connectors.pool);
@@ -581,6 +612,7 @@ static void close_rest(struct participant *p)
     participant_core_close_store(&p->core);
     loop_close(p->loop);
     sql_service_close(p->sql);
+    object_cache_close(p->exports.cache);
     tls_close(p->tls);
     participant_core_close(&p->core);
     guard_close(p->api.login.guard);

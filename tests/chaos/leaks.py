@@ -14,6 +14,7 @@ FILES = {
     "blocks-256k",
     "meta",
     "error_log",
+    "export_cache",
     "intent-log",
 }
 VERSION_COUNT = 12  # offset of the rowset count in a version record: docs/internals/formats.md

@@ -6,6 +6,7 @@ import functools
 import itertools
 import json
 import threading
+from pathlib import Path
 
 import pytest
 
@@ -793,6 +794,45 @@ def test_missing_file_pauses(shared, kind, ending):
 
 def is_commit(request):
     return request.command == "PUT" and request.key.endswith(".metadata.json")
+
+
+@pytest.mark.long
+def test_s3_downloads_follow_the_changes(shared):
+    downloaded = []
+
+    def note(request):
+        if request.command == "GET" and len(server.objects.get(request.key, b"")) >= 4096:
+            downloaded.append(request.key)
+
+    def update(value):
+        downloaded.clear()
+        export.insert(range(value, 6000, 500), value)
+        export.wait()
+        return downloaded
+
+    with ObjectServer() as server:
+        columns = ", ".join(f"column{i} INT DEFAULT '1'" for i in range(80))  # for large metadata
+        definition = f"(k INT, v INT, {columns}) UNIQUE KEY(k)"
+        export = Export(
+            shared, "cached", definition, server, write_mode="merge-on-read", file_rows=1000
+        )
+        export.insert(range(6000))
+        export.start().wait()
+        server.hook = note
+        assert update(1) == []
+
+        for participant in shared.participants:
+            for copy in Path(participant.data).glob("export_cache/*"):
+                copy.write_bytes(b"damaged")
+        keys = [name for name in update(2) if name.endswith(".keys")]
+        assert len(keys) == 6 and update(3) == []
+        assert export.wait().read(4) == canonical(export.scan(4))
+
+        # The cache does not hide that the server has other bytes.
+        server.objects[keys[0]] = server.objects[keys[1]]
+        export.insert(range(4, 6000, 500), 4)
+        wait_until("the changed file is downloaded", lambda: keys[0] in downloaded)
+        export.sql("STOP EXPORT @")
 
 
 def test_s3_lost_response_and_late_commit(shared):

@@ -88,6 +88,17 @@ static int enter_folder(struct job_export *lake, struct lake_round *round,
     return err;
 }
 
+/* Whether later rounds read the file of an Iceberg table. They read data files only to replace them. */
+static bool is_read_again(const char *name)
+{
+    struct iceberg_object object;
+    enum iceberg_kind kind;
+
+    if (!iceberg_object_parse(name, &object, &kind))
+        return iceberg_metadata_number(name) != 0;
+    return kind == ICEBERG_STATE || kind == ICEBERG_KEYS || kind == ICEBERG_POSITIONS;
+}
+
 static int run_round(const struct export_resources *resources, struct task *task,
                      struct tg_errmsg *msg)
 {
@@ -120,6 +131,8 @@ static int run_round(const struct export_resources *resources, struct task *task
         tags[i] = (struct lake_tag){.name = order->tags[i].name, .version = order->tags[i].version};
     int err =
         describe_store(resources, task, ROUND_RETRY_MS, &round.store, &round.catalog.settings, msg);
+    round.store.cache = resources->cache;
+    round.store.is_cached = is_read_again;
     if (err == 0 && lake.is_table_job)
         err = enter_folder(&lake, &round, location, msg);
     if (err == 0)

@@ -12,7 +12,8 @@ struct export_resources {
     struct table_reader_context reader;
     const struct host_policy *hosts;
     struct credentials_source *keys;
-    const char *folders; /* see struct object_store_options */
+    const char *folders;        /* see struct object_store_options */
+    struct object_cache *cache; /* may be NULL */
 };
 
 /* Borrows the resources, and has no other state. */
