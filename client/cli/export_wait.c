@@ -14,7 +14,7 @@
 enum { POLL_US = 100000 };
 
 struct export_status {
-    bool is_running;
+    bool needs_user;        /* it is paused, or retries after an error that is likely to recur */
     bool has_exported;      /* a round has ended */
     struct tg_errmsg error; /* "" without one */
 };
@@ -59,12 +59,12 @@ static int read_status(struct client *client, const char *db, const char *name,
         return tg_fail(msg, TG_REFUSED, "it has been stopped");
     const bool is_database = slice_equal_str(first_cell(result, "TableName"), "*");
 
-    status->is_running = !slice_equal_str(first_cell(result, "State"), "PAUSED");
+    status->needs_user = first_cell(result, "Reason").len > 0;
     status->has_exported = is_database
                                ? first_cell(result, "SetTime").len > 0
                                : !slice_equal_str(first_cell(result, "MetadataNumber"), "0");
     ascii_copy(status->error.text, sizeof status->error.text,
-               first_cell(result, status->is_running ? "LastError" : "Reason"));
+               first_cell(result, status->needs_user ? "Reason" : "LastError"));
     return 0;
 }
 
@@ -76,15 +76,15 @@ int export_wait_first_round(struct client *client, const char *db, const char *n
     const struct json_value *result;
     int err;
 
-    while ((err = read_status(client, db, name, &status, msg)) == 0 && status.is_running &&
+    while ((err = read_status(client, db, name, &status, msg)) == 0 && !status.needs_user &&
            !status.has_exported && clock_monotonic_ms(clock_system()) < deadline_ms)
         usleep(POLL_US);
     if (err != 0)
         return tg_wrap(msg, err, "created export %s.%s, but could not check it", db, name);
-    if (!status.is_running && run_on_export(client, db, "STOP EXPORT ", name, &result, msg) == 0)
+    if (status.needs_user && run_on_export(client, db, "STOP EXPORT ", name, &result, msg) == 0)
         return tg_fail(msg, TG_REFUSED, "stopped export %s.%s, because its first round failed: %s",
                        db, name, status.error.text);
-    if (!status.is_running || status.error.text[0] != '\0')
+    if (status.needs_user || status.error.text[0] != '\0')
         return tg_fail(msg, TG_REFUSED,
                        "export %s.%s was created and remains until `tidegate export stop`, but its "
                        "first round failed: %s",

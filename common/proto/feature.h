@@ -38,6 +38,9 @@ enum feature {
     FEATURE_TXN_CONDITIONS = 4,
     /* A new Iceberg table has its TIMESTAMP columns as timestamptz. */
     FEATURE_EXPORTED_INSTANTS = 4,
+    /* A table job is retried instead of paused, RESUME restarts a running export, and the state of
+     * an Iceberg table has a name that cleaners skip. */
+    FEATURE_EXPORT_REPAIR = 4,
     /* The state lists the precommitted loads that a timeout has discarded. */
     FEATURE_EXPIRED_PRECOMMITS = 4,
     /* A rebucketing waits for a checkpoint before it holds loads back. */

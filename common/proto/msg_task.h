@@ -87,7 +87,8 @@ enum task_outcome {
     F(ADDED(RECORD(export_progress)), exported) /* also after an error */                   \
     F(ADDED(UINT(uint64_t)), due_in_ms)         /* until a snapshot expires; 0 for never */ \
     F(ADDED(BUF(JOB_URL_BYTES_MAX)), metadata_url)                                          \
-    F(ADDED(BUF(TASK_METADATA_BYTES_MAX)), metadata)
+    F(ADDED(BUF(TASK_METADATA_BYTES_MAX)), metadata)                                        \
+    F(ADDED(BOOL), may_retry) /* after TASK_FAILED: the cause may pass, so the job need not pause */
 MESSAGE_DECLARE(msg_task_reply, MSG_TASK_REPLY_FIELDS);
 
 #endif

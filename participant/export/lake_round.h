@@ -2,8 +2,9 @@
 /* A round of an export job: brings an Iceberg table up to the latest version of a table. See
  * docs/internals/export.md. The functions block, and any number of them may run on one location.
  *
- * These errors need the user: TG_INVALID, TG_UNSUPPORTED, TG_DENIED, TG_REFUSED, TG_NOT_FOUND, TG_CONFLICT,
- * TG_EXPIRED, TG_CORRUPT and TG_TOO_LARGE. All others may be retried. Messages hold no secret. */
+ * TG_CONFLICT pauses the job, and all other errors are retried. These probably need the user, so
+ * they are retried less often: TG_INVALID, TG_UNSUPPORTED, TG_DENIED, TG_REFUSED, TG_NOT_FOUND,
+ * TG_EXPIRED, TG_CORRUPT and TG_TOO_LARGE. Messages hold no secret. */
 #ifndef TG_PARTICIPANT_EXPORT_LAKE_ROUND_H
 #define TG_PARTICIPANT_EXPORT_LAKE_ROUND_H
 

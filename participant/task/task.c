@@ -306,6 +306,7 @@ void task_run(struct task *task, const struct task_source *source)
     load_options_close(&task->options);
     if (err != 0) {
         task->reply.outcome = is_permanent(err) ? TASK_FAILED : TASK_RETRY;
+        task->reply.may_retry = task->order.kind == EXPORT_JOB && err != TG_CONFLICT;
         snprintf(task->reply.error, sizeof task->reply.error, "%s",
                  msg.text[0] != '\0' ? msg.text : tg_strerror(err));
         /* The ErrorURL of a paused job explains the pause. Filtered rows already have a log. */

@@ -173,21 +173,25 @@ def test_losing_to_a_late_commit_deletes_nothing(shared, catalog):
     """The commit of a paused task arrives just before that of its successor."""
     commits = []
 
-    def delay(request):
-        if is_commit(request) and not commits:
-            commits.append(request.body)
+    def refuse(request):
+        if is_commit(request):
+            commits[:] = [request.body]
             request.fail(403, "AccessDenied")
-        elif is_commit(request) and len(commits) == 1:
+
+    def delay(request):
+        if is_commit(request) and len(commits) == 1:
             commits.append(request.body)
             server.objects[request.key] = commits[0]
 
     with ObjectServer() as server:
         export = catalog.export(shared, "overtaken", server).start()
         catalog.check(export)
-        server.hook = delay
+        server.hook = refuse
         catalog.fault = lambda request: request.command == "POST" and request.respond(503)
         export.insert([1], 5)
-        export.wait_paused("AccessDenied")
+        export.wait_failing("AccessDenied")
+        export.sql("PAUSE EXPORT @")
+        server.hook = delay
         export.sql("RESUME EXPORT @")
         wait_until("the update fails", lambda: "HTTP 503" in str(export.job()["LastError"]))
         assert catalog.read(export).version == int(export.job()["Version"]) == 1
@@ -243,7 +247,8 @@ def test_foreign_changes_pause(shared, catalog, what):
 def test_oauth2_and_secrets(shared, catalog):
     login = {"credential": f"me:{SECRET}", "oauth2-server-uri": f"{catalog.url}/login"}
     export = catalog.export(shared, "oauth", **login).start()
-    export.wait_paused("could not log in: HTTP 400 invalid_client")
+    export.wait_failing("could not log in: HTTP 400 invalid_client")
+    export.sql("PAUSE EXPORT @")
     assert not export.objects()
     for name in ("uri", "oauth2-server-uri"):
         move = f"ALTER EXPORT @ PROPERTIES ('catalog.{name}' = 'http://127.0.0.1:1')"
@@ -285,11 +290,12 @@ def test_oauth2_and_secrets(shared, catalog):
     ],
     ids=["denied", "large", "other"],
 )
-def test_bad_responses_pause(shared, catalog, name, status, body, reason):
+def test_bad_responses_are_reported(shared, catalog, name, status, body, reason):
     catalog.fault = lambda request: request.respond(status, body.encode())
     export = catalog.export(shared, f"bad_{name}").start()
-    export.wait_paused(reason)
+    export.wait_failing(reason)
     assert SECRET not in str(export.job())
+    export.sql("STOP EXPORT @")
 
 
 def test_invalid_settings(shared):
@@ -321,5 +327,5 @@ def test_restricted_host(cluster, tmp_path, catalog):
     c = cluster(participant=[f"export_folders={tmp_path}", "job_denied_hosts=127.0.0.0/8"])
     c.lake = tmp_path
     c.sql("CREATE DATABASE d")
-    catalog.export(c, "restricted").start().wait_paused("127.0.0.1")
+    catalog.export(c, "restricted").start().wait_failing("127.0.0.1")
     assert catalog.table is None

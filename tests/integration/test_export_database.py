@@ -83,7 +83,7 @@ def test_a_failed_table_stops_no_other(shared):
     export.wait(a=5)
     assert export.read_set()["missing"] == ["b"]
     jobs = export.jobs()
-    assert [jobs[table]["State"] for table in "*ab"] == ["RUNNING", "RUNNING", "PAUSED"]
+    assert [jobs[table]["State"] for table in "*ab"] == ["RUNNING"] * 3
     assert "row TTL" in jobs["*"]["LastError"] and jobs["b"]["SetVersion"] is None
     wait_until(
         "the status has the failure",

@@ -117,7 +117,7 @@ def test_nested_fields_of_kept_partitions(shared):
     export.sql("ALTER TABLE @ DROP PARTITION p1")
     assert export.wait().read(7)[1] == sorted(map(repr, rows))
     export.sql("ALTER TABLE @ MODIFY COLUMN s STRUCT<a:INT,b:DECIMAL(12,2)>")
-    export.wait_paused("column s needs all files rewritten")
+    export.wait_failing("column s needs all files rewritten")
     export.sql("RESTORE TABLE @ TO VERSION 7")
     export.sql("RESUME EXPORT @")
     assert export.wait().read(9)[1] == sorted(map(repr, rows))
@@ -241,19 +241,21 @@ def test_small_keyed_files_are_merged_by_size(shared):
 
 
 def interrupt_first_round(c, server, name, model="UNIQUE"):
-    """Returns an export that has paused at its 30th data file, and the names of the others."""
+    """Returns an export that has failed at its 30th data file, and the names of the others."""
     written = []
 
     def refuse_late_file(request):
         if request.command == "PUT" and request.key.endswith(".parquet"):
             written.append(request.key.removeprefix(f"{name}/"))
-            if len(written) == 30:
+            if len(written) >= 30:
                 request.fail(403, "AccessDenied")
 
     export = Export(c, name, f"(k INT, v INT) {model} KEY(k) {PARTITIONED}", server, file_rows=8)
     export.insert(range(300))
     server.hook = refuse_late_file
-    export.start().wait_paused("AccessDenied")
+    export.start().wait_failing("AccessDenied")
+    export.sql("PAUSE EXPORT @")
+    server.hook = lambda request: None
     assert not any(name.endswith(".json") for name in export.objects())
     return export, set(written[:29])
 
@@ -323,7 +325,7 @@ def test_damaged_key_file_pauses(shared):
     content = file.read_bytes()
     file.write_bytes(content[8:16] + content[:8] + content[16:])
     export.insert([1], 1)
-    export.wait_paused(f'{file.name}" has changed')
+    export.wait_failing(f'{file.name}" has changed')
     file.write_bytes(content)
     export.sql("RESUME EXPORT @")
     export.check()
@@ -407,7 +409,7 @@ def test_dropped_partitions_are_kept(shared):
     export.sql("TRUNCATE TABLE @ PARTITION (p0)")
     export.sql("ALTER TABLE @ ADD COLUMN n INT DEFAULT '7'")
     export.sql("RESUME EXPORT @")
-    export.wait_paused("column n needs all files rewritten")
+    export.wait_failing("column n needs all files rewritten")
     export.sql("ALTER TABLE @ DROP COLUMN n")
     export.sql("RESUME EXPORT @")
     table = export.wait()
@@ -424,7 +426,7 @@ def test_drops_before_the_first_round_are_kept(shared):
     filled.insert([1, 101])
     for export in empty, filled:
         export.folder.touch()
-        export.start().wait_paused("a file of the wrong kind")
+        export.start().wait_failing("a file of the wrong kind")
         export.insert([1, 2, 101])
         export.sql("ALTER TABLE @ DROP PARTITION p0")
         export.folder.unlink()
@@ -459,7 +461,8 @@ def test_drops_are_kept_if_changes_cannot_be_read(shared):
     expired.sql("CLEAN TABLE @ KEEP 1")
     moved = expired.folder.rename(expired.folder.with_suffix(".moved"))
     expired.folder.touch()
-    expired.start().wait_paused("a file of the wrong kind")
+    expired.start().wait_failing("a file of the wrong kind")
+    expired.sql("PAUSE EXPORT @")
     expired.folder.unlink()
     moved.rename(expired.folder)
     for export in exports:
@@ -467,9 +470,8 @@ def test_drops_are_kept_if_changes_cannot_be_read(shared):
         export.sql("ALTER TABLE @ DROP PARTITION p1")
         export.sql("RESUME EXPORT @")
     # No job has seen version 2, whose rows version 3 could have dropped.
-    expired.wait_paused('"skip_to_version" = "3"')
-    expired.sql("ALTER EXPORT @ PROPERTIES ('skip_to_version' = '3')")
-    expired.sql("RESUME EXPORT @")
+    expired.wait_failing('"skip_to_version" = "3"')
+    expired.alter(skip_to_version=3)
     tables = [export.wait() for export in exports]
     assert [len(table.read(table.version)[1]) for table in tables] == [2, 2]
 
@@ -504,6 +506,7 @@ def test_lost_changes_are_skipped_only_by_choice(cluster, tmp_path):
             "a round has ended", lambda: (j := export.job())["Reason"] or int(j["Version"]) > 1
         )
         assert '"skip_to_version" = "2"' in export.job()["Reason"]
+        export.sql("PAUSE EXPORT @")
     export.sql("ALTER EXPORT @ PROPERTIES ('skip_to_version' = '99')")
     export.sql("RESUME EXPORT @")
     table = export.wait()
@@ -545,7 +548,7 @@ def assert_keys(export, *keys):
 def test_drop_that_cannot_be_exported_is_skipped_by_choice(shared, case):
     export = start_keeping(shared, f"skip_{case}")
     export.sql("ALTER TABLE @ ADD COLUMN n INT DEFAULT '7'")
-    export.wait_paused("column n needs all files rewritten")
+    export.wait_failing("column n needs all files rewritten")
     export.insert([102, 202])
     if case != "dropped":
         export.sql("CLUSTER TABLE @ BUCKETS 3")
@@ -555,7 +558,8 @@ def test_drop_that_cannot_be_exported_is_skipped_by_choice(shared, case):
     export.sql("ALTER TABLE @ DROP COLUMN n")
     export.sql("RESUME EXPORT @")
     advice = f'"skip_to_version" = "{export.job()["LatestVersion"]}"'
-    export.wait_paused(advice)
+    export.wait_failing(advice)
+    export.sql("PAUSE EXPORT @")
     if case == "recovered":
         export.sql("RECOVER PARTITION p1 FROM @")
     export.sql(f"ALTER EXPORT @ PROPERTIES ({advice})")
@@ -585,9 +589,8 @@ def test_storage_error_skips_no_drop(shared):
         export.sql("ALTER TABLE @ DROP PARTITION p0")
         server.hook = lambda r: r.key.endswith(".parquet") and r.fail(400, "ExpiredToken")
         export.sql("RESUME EXPORT @")
-        export.wait_paused("ExpiredToken")
+        export.wait_failing("ExpiredToken")
         server.hook = lambda request: None
-        export.sql("RESUME EXPORT @")
         assert_keys(export, *range(1, 40))
         export.sql("STOP EXPORT @")
 
@@ -611,7 +614,7 @@ def test_round_fails_after_a_merge(shared):
             export.insert([i])
             export.sql(f"CREATE SAVEPOINT s{i} ON @")
         server.hook = refuse_next
-        export.start().wait_paused("AccessDenied")
+        export.start().wait_failing("AccessDenied")
         table = Table(export.objects())
         assert table.version == 32 and len(table.merges) == 1
         assert table.read(32) == canonical(export.scan(32))
@@ -730,7 +733,7 @@ def test_restored_column_has_its_kept_values(shared):
 
 
 @pytest.mark.long
-def test_undo_resumes_the_export_that_a_restore_paused(shared):
+def test_undo_continues_the_export_that_a_restore_stopped(shared):
     definition = f"(k INT, v INT) DUPLICATE KEY(k) PARTITION BY RANGE(k) ({RANGES[0]})"
     export = Export(shared, "resumed", definition, keep_dropped_partitions="true")
     export.insert([1])
@@ -739,7 +742,7 @@ def test_undo_resumes_the_export_that_a_restore_paused(shared):
     export.insert([101])
     export.start().sql("ALTER TABLE @ DROP PARTITION p1")
     export.sql("RESTORE TABLE @ TO VERSION 1")
-    export.wait_paused("column v needs all files rewritten")
+    export.wait_failing("column v needs all files rewritten")
     export.sql("RESTORE TABLE @ TO VERSION 4")
     assert_keys(export, 1, 101)
 
@@ -750,7 +753,7 @@ def test_savepoint_that_cannot_be_exported_is_named(shared):
     export.insert([1], 100)
     export.sql("CREATE SAVEPOINT large ON @")
     export.sql("ALTER TABLE @ MODIFY COLUMN v INT SUM")
-    export.start().wait_paused("drop savepoint large")
+    export.start().wait_failing("drop savepoint large")
     export.sql("DROP SAVEPOINT large ON @")
     export.sql("RESUME EXPORT @")
     export.check()
@@ -783,9 +786,9 @@ def test_missing_file_pauses(shared, kind, ending):
     content = file.read_bytes()
     file.unlink()
     export.insert([102])
-    export.wait_paused(f"lacks 1 of its 2 {kind}")
+    export.wait_failing(f"lacks 1 of its 2 {kind}")
     export.sql("STOP EXPORT @")
-    export.start().wait_paused(f"lacks 1 of its 2 {kind}")
+    export.start().wait_failing(f"lacks 1 of its 2 {kind}")
     file.write_bytes(content)
     export.sql("RESUME EXPORT @")
     export.insert([3])
@@ -939,7 +942,7 @@ def test_s3_without_conditional_writes_is_refused(shared):
     with ObjectServer() as server:
         server.hook = lambda request: request.headers.__delitem__("If-None-Match")
         export = Export(shared, "careless", "(k INT, v INT) UNIQUE KEY(k)", server)
-        export.start().wait_paused("ignores If-None-Match")
+        export.start().wait_failing("ignores If-None-Match")
         assert server.objects == {}
 
 

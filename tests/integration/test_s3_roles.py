@@ -195,16 +195,10 @@ def test_export_outlives_its_keys_and_pauses_without_new_ones(cluster, cloud):
     cloud.token = "another"
     cloud.valid.clear()
     e.insert([3])
-    e.wait_paused("could not get credentials from STS for the web identity: HTTP 403 AccessDenied")
+    e.wait_failing("could not get credentials from STS for the web identity: HTTP 403 AccessDenied")
     assert SECRET not in str(e.job())
     cloud.rotate_token()
-
-    def resumed():  # a refusal is remembered for a second
-        if e.job()["State"] == "PAUSED":
-            e.sql("RESUME EXPORT @")
-        return len(cloud.issued) == 2
-
-    tide.wait_until("the export has new keys", resumed)
+    tide.wait_until("the export has new keys", lambda: len(cloud.issued) == 2)
     e.check()
     assert not [node for node in c.nodes() if SECRET in node.log()]
 

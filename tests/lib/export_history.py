@@ -140,6 +140,11 @@ class Export:
         wait_until("the export is paused", lambda: self.job()["State"] == "PAUSED")
         assert reason in self.job()["Reason"]
 
+    def wait_failing(self, reason):
+        """Waits for an error that the job retries, although it probably needs the user."""
+        wait_until(f"the export fails with: {reason}", lambda: reason in self.job()["Reason"])
+        assert self.job()["State"] == "RUNNING"
+
     def scan(self, version):
         path = f"/api/d/{self.name}/_scan?format=arrow&version={version}"
         response = tide.request(self.c.address(), "GET", path)

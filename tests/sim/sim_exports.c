@@ -121,8 +121,9 @@ static int run_round(void *data, struct task *task, struct tg_errmsg *msg)
             (struct export_progress){.number = number, .version = location->versions[number]};
     if (!fails)
         return 0;
-    return tg_fail(msg, sim_world_below(&net->world, 4) == 0 ? TG_DENIED : TG_IO,
-                   "simulated failure");
+    static const int errors[] = {TG_CONFLICT, TG_DENIED, TG_IO, TG_IO}; /* only the first pauses */
+
+    return tg_fail(msg, errors[sim_world_below(&net->world, 4)], "simulated failure");
 }
 
 struct task_source sim_exports_source(struct sim_net *net)

@@ -18,7 +18,8 @@ struct database_survey {
     const struct job *all_failed; /* if errors have paused all table jobs, one of them */
 };
 
-/* For how long all tasks of a table job have failed; 0 if the last one succeeded. */
+/* For how long all tasks of a table job have failed; 0 if the last one succeeded, and UINT64_MAX
+ * if waiting is unlikely to help. */
 typedef uint64_t table_job_failing_ms(const void *data, const struct job *job);
 
 /* The job's database must not be dropped. */

@@ -85,7 +85,16 @@ static void on_replied(struct daemon *daemon, const void *arg, int err, const ch
     if (err == TG_BUSY && call->is_poll) /* the connection was full, and the task still runs */
         err = TG_TIMEOUT;
     planner->is_due |= err == 0 && ((const struct msg_task_reply *)reply)->outcome != TASK_RUNNING;
+    const uint32_t before = planner->slots[0].failures;
     job_planner_replied(&view, planner, call->task, err, reply);
+    const uint32_t failures = planner->slots[0].failures;
+
+    /* Thousands of exports may fail for days, so each logs ever fewer of its failures. */
+    if (planner->kind == EXPORT_JOB && failures > before && powerof2(failures))
+        log_warn("job", "export round failed id=%" PRIu64 " failures=%u error=%s", call->job,
+                 failures, log_quote(planner->error));
+    else if (planner->kind == EXPORT_JOB && failures < before)
+        log_info("job", "export continues id=%" PRIu64 " failures=%u", call->job, before);
 }
 
 static void send_task(void *daemon, const struct job_planner *planner, node_id node,

@@ -26,6 +26,11 @@ enum {
     ROUTINE_TASKS_PER_NODE = 64, /* shared by the jobs that do not set their number of tasks */
     /* A new leader runs a round of every export. Those without a new version let others pass for so long. */
     CURRENT_EXPORT_DELAY_MS = 300000,
+    EXPORT_CHECK_GAP_MS = 100, /* between the checks of all idle exports, at least on average */
+    /* After so many hard failures, which take about three seconds, a database export goes on without
+     * the table. */
+    TABLE_JOB_FAILURES_MAX = 5,
+    FAILED_REST_FACTOR_MAX = 20,
     OBJECT_COST_BYTES = 256 * 1024 /* what a request is worth when objects are divided */
 };
 
@@ -39,6 +44,12 @@ static const struct job *job_of(const struct job_view *view, const struct job_pl
 static uint64_t backoff_ms(uint64_t failures)
 {
     return MIN((uint64_t)BACKOFF_MS << MIN(failures, 16), BACKOFF_MS_MAX);
+}
+
+/* The ids of jobs that a script has created often have a common divisor. */
+static uint64_t scatter(const struct job *job)
+{
+    return job->id * UINT64_C(0x9e3779b97f4a7c15) >> 32;
 }
 
 void job_planner_init(struct job_planner *planner, const struct job *job, uint64_t now_ms)
@@ -214,7 +225,44 @@ static void finish_task(const struct job_view *view, struct job_planner *planner
     }
 }
 
-/* A round that failed may have committed earlier versions. It is retried sooner, but not at once. */
+/* Schedules the retry of a round, or pauses the job. A hard failure, such as a refused key, is
+ * likely to recur. The job then waits longer each time, also in proportion to the wasted work. */
+static void fail_round(const struct job_view *view, struct job_planner *planner,
+                       const struct msg_task_reply *reply)
+{
+    const struct job *job = job_of(view, planner);
+    struct job_slot *slot = &planner->slots[0];
+    const uint64_t took_ms = view->now_ms - slot->started_ms;
+    const bool may_retry = reply->may_retry && (!job->lake.is_table_job ||
+                                                state_has(view->state, FEATURE_EXPORT_REPAIR));
+    uint64_t wait_ms = slot->failures > 0 ? took_ms : MIN(took_ms, EXPORT_BACKOFF_MS_MAX);
+
+    if (reply->outcome == TASK_FAILED && !may_retry) {
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", reply->error);
+    } else if (reply->outcome == TASK_FAILED) {
+        const uint32_t earlier = planner->round.hard_failures++;
+
+        wait_ms = MAX(MIN((uint64_t)BACKOFF_MS << MIN(earlier + 1, 16), EXPORT_BACKOFF_MS_MAX),
+                      took_ms * MIN(earlier, FAILED_REST_FACTOR_MAX));
+        if (earlier >= TABLE_JOB_FAILURES_MAX && export_may_release_history(view->state, job))
+            propose(view, planner, COMMAND_LOAD_JOB_RETRY, (struct command_job_step){0});
+    }
+    fail_task(view, planner, slot, reply->error);
+    slot->due_ms = MAX(slot->due_ms, view->now_ms + wait_ms);
+}
+
+/* Returns the time from a round to the check of an idle export. It differs among the jobs, so that
+ * their checks do not stay together. */
+static uint64_t check_period_ms(const struct job_view *view, const struct job *job)
+{
+    const uint64_t longest_ms = MAX(EXPORT_CHECK_INTERVALS * job->limits.batch_seconds * 1000,
+                                    (uint64_t)EXPORT_CHECK_GAP_MS * view->state->jobs.count);
+
+    return longest_ms - scatter(job) % (longest_ms / 4);
+}
+
+/* A round that failed may have committed earlier versions. One that is done may still have an
+ * error, about lost rows. */
 static void finish_round(const struct job_view *view, struct job_planner *planner,
                          const struct msg_task_reply *reply)
 {
@@ -222,16 +270,15 @@ static void finish_round(const struct job_view *view, struct job_planner *planne
     struct job_slot *slot = &planner->slots[0];
     const uint64_t took_ms = view->now_ms - slot->started_ms;
     struct command_job_step step = {.exported = reply->exported};
+    const bool has_committed = reply->exported.number > job->lake.progress.number;
 
-    if (reply->exported.number > job->lake.progress.number)
+    if (has_committed)
         propose(view, planner, COMMAND_EXPORT_ADVANCE, step);
-    if (reply->outcome == TASK_FAILED)
-        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", reply->error);
     if (reply->outcome != TASK_DONE) {
-        fail_task(view, planner, slot, reply->error);
-        slot->due_ms = MAX(slot->due_ms, view->now_ms + took_ms);
+        fail_round(view, planner, reply);
         return;
     }
+    planner->round.hard_failures = 0;
     slot->task = 0;
     slot->failures = 0;
     uint64_t rested_ms =
@@ -243,13 +290,17 @@ static void finish_round(const struct job_view *view, struct job_planner *planne
     /* In a database export, the interval is that of EXPORT_ROUND. */
     slot->due_ms = MAX(job->lake.is_database || job->lake.is_table_job ? 0 : next_ms,
                        rested_ms - MIN(rested_ms, (uint64_t)EXPORT_POSTPONED_REST_MS));
-    planner->error[0] = '\0';
+    if (planner->round.is_check && !has_committed)
+        slot->due_ms = 0; /* a check does not delay the next rows */
+    memcpy(planner->error, reply->error, sizeof planner->error);
     planner->round.is_done = true;
     planner->round.expiry_ms =
-        reply->due_in_ms != 0 ? MAX(view->now_ms + reply->due_in_ms, next_ms) : 0;
+        reply->due_in_ms != 0 ? MAX(view->now_ms + reply->due_in_ms, next_ms) : UINT64_MAX;
     if (planner->round.needs_recheck &&
         (reply->due_in_ms == 0 || reply->due_in_ms > EXPORT_RECHECK_MS))
         planner->round.expiry_ms = view->now_ms + EXPORT_RECHECK_MS;
+    planner->round.expiry_ms =
+        MIN(planner->round.expiry_ms, view->now_ms + check_period_ms(view, job));
     planner->round.needs_recheck = false;
 }
 
@@ -319,12 +370,6 @@ static bool is_ready(const struct job_view *view, const struct job_slot *slot)
     return slot->task == 0 && !slot->done && view->now_ms >= slot->due_ms;
 }
 
-/* The ids of jobs that a script has created often have a common divisor. */
-static uint64_t scatter(const struct job *job)
-{
-    return job->id * UINT64_C(0x9e3779b97f4a7c15) >> 32;
-}
-
 /* How often a Routine Load looks for messages while it has none. */
 static uint64_t idle_probe_ms(const struct job_view *view, const struct job *job)
 {
@@ -341,10 +386,14 @@ static void start_task(const struct job_view *view, struct job_planner *planner,
     const struct catalog *catalog = &view->state->catalog;
     struct job_slot *slot = &planner->slots[order.slot];
     const struct table *table = catalog_table_by_id(catalog, job->targets[slot->target].table);
+    /* A hard failure is retried on the same node. Success on another would hide that the
+     * participants do not share the folder of an export. */
+    const uint32_t moves = slot->failures - planner->round.hard_failures;
 
     slot->task = random_u64(view->random) | 1;
-    slot->node = view->nodes->list[(scatter(job) + job->generation + order.slot + slot->failures) %
-                                   view->nodes->count];
+    slot->node =
+        view->nodes
+            ->list[(scatter(job) + job->generation + order.slot + moves) % view->nodes->count];
     slot->started_ms = view->now_ms;
     slot->awaits_reply = true;
     order.action = order.slot == JOB_PROBE_SLOT ? TASK_PROBE : TASK_LOAD;
@@ -610,8 +659,7 @@ static uint64_t sum_savepoints(const struct table_retention *retention)
 
 static bool is_idle(const struct job_view *view, const struct job_planner *planner)
 {
-    return planner->round.is_done &&
-           (planner->round.expiry_ms == 0 || view->now_ms < planner->round.expiry_ms);
+    return planner->round.is_done && view->now_ms < planner->round.expiry_ms;
 }
 
 /* Queues the job as if it had waited since `since_ms`, unless it has a turn. */
@@ -670,6 +718,7 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
     if ((is_idle(view, planner) && is_unchanged) ||
         awaits_turn(planner, view->now_ms + (is_current ? CURRENT_EXPORT_DELAY_MS : 0)))
         return;
+    planner->round.is_check = planner->round.is_done && is_unchanged;
     planner->round.is_done = false;
     planner->round.version = version;
     planner->round.savepoints = savepoints;
@@ -720,6 +769,8 @@ static uint64_t failing_ms(const void *data, const struct job *job)
     const struct job_view *view = data;
     const struct job_planner *planner = view->find(view->data, job);
 
+    if (planner->round.hard_failures >= TABLE_JOB_FAILURES_MAX)
+        return UINT64_MAX;
     return planner->slots[0].failures > 0 ? view->now_ms - planner->round.failing_since_ms : 0;
 }
 

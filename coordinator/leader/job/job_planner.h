@@ -19,6 +19,9 @@ enum {
     /* Writes of a consistent set and of names in a catalog have no condition, so a late request of an
      * earlier task could undo them. They are checked once more after this time. */
     EXPORT_RECHECK_MS = 60000,
+    EXPORT_BACKOFF_MS_MAX = 60000,
+    /* An idle export checks its location at least once in so many intervals. */
+    EXPORT_CHECK_INTERVALS = 60,
     BROKER_LOADS_MAX = 8,      /* at a time; later ones wait */
     EXPORT_ROUNDS_PER_NODE = 4 /* at a time, on average; later ones wait */
 };
@@ -69,9 +72,11 @@ struct job_planner {
         uint64_t name;             /* of a table job, likewise: a checksum */
         uint32_t feature_level;    /* likewise; a round after an upgrade updates the metadata */
         bool needs_recheck;        /* see EXPORT_RECHECK_MS */
+        bool is_check;             /* the round began without a change of the table */
+        uint32_t hard_failures;    /* those of the slot's failures that were TASK_FAILED */
         bool is_first;             /* the first export of a table job, which may take hours */
         uint64_t failing_since_ms; /* the first of the slot's failures in a row */
-        uint64_t expiry_ms;        /* when a snapshot expires; 0 for never */
+        uint64_t expiry_ms;        /* when a round is due without a change */
         uint64_t rested_ms;        /* when it would have had the rest for all its rounds */
     } round;
     /* Database export. Its only task checks the location and the catalog, and writes the consistent set. */

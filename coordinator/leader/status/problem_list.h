@@ -191,7 +191,7 @@ PROBLEM(auto_increment_near_limit, WARNING, 0, "TidegateNearLimit",
     "Continue {db}.{table} in a table whose column is a BIGINT with a low start.",
     "monitoring.md#tidegatenearlimit")
 PROBLEM(export_files_near_limit, WARNING, 0, "TidegateNearLimit",
-    "An export of these tables has 80% of the files that it can have. At the limit, it pauses.",
+    "An export of these tables has 80% of the files that it can have. At the limit, it fails.",
     "Find the export of {db}.{table} with `SHOW EXPORT`, and raise its file_rows. If it keeps growing, continue in a new location or table, but keep the old files: only they have the partitions that the table no longer has.",
     "monitoring.md#tidegatenearlimit")
 PROBLEM(reverts_near_limit, WARNING, 0, "TidegateNearLimit",

@@ -19,6 +19,9 @@ void export_add_hold(struct state *state, const struct job *job);
 void export_drop_hold(struct state *state, const struct job *job);
 /* Lets the versions before the visible one expire. The job then has to rewrite the live table. */
 void export_release_history(const struct table *table, const struct job *job);
+/* Whether the job is a table job that holds versions from before its round, and can do without
+ * them. A user cannot stop one table job, so a failing one must not keep versions for ever. */
+bool export_may_release_history(const struct state *state, const struct job *job);
 /* The table job that a database export has for the table, or NULL. */
 const struct job *export_table_job(const struct state *state, const struct job *database,
                                    const struct table *table);

@@ -297,9 +297,10 @@ int apply_load_job_control(struct state *state, const struct command_job_control
     for (uint32_t i = 0; i < command->count; i++) {
         struct job *job = jobs_find(&state->jobs, command->jobs[i]);
         found = found || job != NULL;
-        /* A running database export may have paused tables. */
-        if (job != NULL && (job->state != command->state ||
-                            (job->lake.is_database && job->state == JOB_RUNNING))) {
+        /* A running export may wait for a retry, and that of a database may have paused tables. */
+        const bool restarts = job != NULL && job->kind == EXPORT_JOB && job->state == JOB_RUNNING &&
+                              (job->lake.is_database || state_has(state, FEATURE_EXPORT_REPAIR));
+        if (job != NULL && (job->state != command->state || restarts)) {
             struct database *db = catalog_database_by_id(&state->catalog, job->db);
             const bool begins =
                 job->kind == BROKER_LOAD && command->state == JOB_RUNNING && db != NULL;
@@ -697,6 +698,10 @@ int apply_load_job_retry(struct state *state, const struct command_job_step *com
 {
     struct job *job = find_running(state, &command->batch);
     struct database *db = job != NULL ? catalog_database_by_id(&state->catalog, job->db) : NULL;
+    if (db != NULL && export_may_release_history(state, job)) {
+        export_release_history(catalog_live_table(&state->catalog, job->targets[0].table), job);
+        return 0;
+    }
     if (db == NULL || job->kind != BROKER_LOAD)
         return fail_stale(&result->msg);
     abort_attempt(state, job, command->reason);

@@ -405,6 +405,18 @@ static const struct result_heading export_columns[] = {
     {"User", RESULT_TEXT},           {"Comment", RESULT_TEXT},
     {"SetVersion", RESULT_NUMBER},   {"SetTime", RESULT_TEXT}};
 
+/* Whether the export, or each of its tables, is retried after an error that probably needs the user. */
+static bool has_hard_failure(const struct row *row)
+{
+    uint32_t tables = 0, failing = 0;
+
+    for (struct table_jobs t = {0}; jobs_next_table(&op_state(row->call)->jobs, row->job, &t);) {
+        tables++;
+        failing += planner_of(row->call, t.job)->round.hard_failures > 0;
+    }
+    return row->planner->round.hard_failures > 0 || (tables > 0 && failing == tables);
+}
+
 /* Adds up the table jobs of a database export, and describes their errors unless it has one of its own. */
 static struct export_progress sum_tables(const struct row *row, struct tg_errmsg *error)
 {
@@ -457,7 +469,7 @@ static void print_export(const struct row *row, struct result *out)
     if (row->is_dropped && !job_has_ended(job)) /* another table may have its name */
         result_text(out, "its table was dropped; the export waits for RECOVER");
     else
-        result_text(out, error_text(row, job->reason));
+        result_text(out, error_text(row, has_hard_failure(row) ? error.text : job->reason));
     result_text(out, error_text(row, error.text));
     result_datetime(out, job->created_us);
     result_text(out, job->owner);

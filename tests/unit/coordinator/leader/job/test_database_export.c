@@ -122,6 +122,7 @@ static void test_a_round_waits_only_so_long(void **state)
     assert_non_null(task_of("large"));
     assert_null(task_of(""));
     fake_clock_advance_ms(&f.scene.clock, DATABASE_EXPORT_WAIT_MS);
+    expect_set(ENTRY("t", 0)); /* the check of an idle export */
     expect_set("{" ENTRY("u", 0) "},\"missing\":[\"t\",\"large\"]");
 }
 
@@ -142,6 +143,22 @@ static void test_a_failed_table_keeps_no_history(void **state)
     finish(task_of(""));
     finish(task_of("t"));
     expect_set(ENTRY("t", 3));
+}
+
+static void test_a_retried_table_keeps_no_history(void **state)
+{
+    (void)state;
+    start();
+    for (int i = 0; i < 6; i++) {
+        assert_int_equal(coordinator_scene_table(&f.scene, "t")->retention.holds[0].version, 0);
+        commit_version();
+        fake_clock_advance_ms(&f.scene.clock, 1000);
+        answer(task_of("t"), (struct msg_task_reply){.outcome = TASK_FAILED, .may_retry = true});
+    }
+    assert_int_equal(coordinator_scene_table(&f.scene, "t")->retention.holds[0].version, 6);
+    assert_null(task_of("u"));
+    finish(task_of("t"));
+    expect_set(ENTRY("t", 6));
 }
 
 static void test_it_pauses_when_all_tables_fail(void **state)
@@ -285,6 +302,7 @@ int main(void)
         TEST(test_a_round_keeps_its_instant),
         TEST(test_a_round_waits_only_so_long),
         TEST(test_a_failed_table_keeps_no_history),
+        TEST(test_a_retried_table_keeps_no_history),
         TEST(test_statements_reach_all_tables),
         TEST(test_it_pauses_when_all_tables_fail),
         TEST(test_a_long_round_does_not_delay_the_next),

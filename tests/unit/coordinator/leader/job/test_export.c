@@ -93,6 +93,45 @@ static void test_export_rounds_are_scheduled(void **state)
     assert_int_equal(calls_after(1000), 1); /* a snapshot expires */
 }
 
+static void fail_hard(uint64_t took_ms)
+{
+    struct call *call = take(TASK_LOAD);
+
+    fake_clock_advance_ms(&f.scene.clock, took_ms);
+    answer(call,
+           (struct msg_task_reply){.outcome = TASK_FAILED, .may_retry = true, .error = "403"});
+}
+
+static void test_hard_failures_are_retried(void **state)
+{
+    (void)state;
+    end_round(start_export(), 1, 0);
+    commit_version();
+    for (int i = 0; i < 24; i++) {
+        assert_int_equal(calls_after(EXPORT_BACKOFF_MS_MAX), 1);
+        fail_hard(0);
+    }
+    expect("SHOW EXPORT", "RUNNING");
+    expect("SHOW EXPORT", "403");
+    assert_int_equal(calls_after(EXPORT_BACKOFF_MS_MAX - 1000), 0);
+    assert_int_equal(calls_after(1000), 1);
+    fail_hard(100000);
+    assert_int_equal(calls_after(19 * 100000), 0);
+    sql("RESUME EXPORT e");
+    end_round(take(TASK_LOAD), 2, 1);
+}
+
+static void test_idle_export_is_checked(void **state)
+{
+    (void)state;
+    end_round(start_export(), 1, 0);
+    assert_int_equal(calls_after(44 * 10000), 0);
+    assert_int_equal(calls_after(16 * 10000), 1);
+    end_round(take(TASK_LOAD), 1, 0);
+    commit_version();
+    assert_int_equal(calls_after(1000), 1);
+}
+
 static void test_export_is_fenced(void **state)
 {
     (void)state;
@@ -358,6 +397,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_export_rounds_are_scheduled, setup, teardown),
         cmocka_unit_test_setup_teardown(test_export_is_fenced, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_hard_failures_are_retried, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_idle_export_is_checked, setup, teardown),
         cmocka_unit_test_setup_teardown(test_export_rounds_take_turns, setup, teardown),
         cmocka_unit_test_setup_teardown(test_endless_rounds_leave_room_for_other_users, setup,
                                         teardown),
