@@ -30,6 +30,7 @@ static bool validate_partition(void *record)
     return true;
 }
 
+RECORD_DEFINE(partition_ranges, PARTITION_RANGES_FIELDS, );
 RECORD_DEFINE(partition_gap, PARTITION_GAP_FIELDS, );
 RECORD_DEFINE(partition_range, PARTITION_RANGE_FIELDS, .validate = validate_range);
 RECORD_DEFINE(clustering, CLUSTERING_FIELDS, );
@@ -287,6 +288,21 @@ bool partition_overlaps_any(const struct partition *partition, const struct buf 
             return true;
     }
     return partition->range_count == 0;
+}
+
+bool partition_ranges_overlap(const struct partition_ranges *ranges,
+                              const struct partition *partition)
+{
+    for (uint32_t i = 0; i < partition->range_count; i++) {
+        const struct slice from = buf_slice(&partition->ranges[i].from);
+        const struct slice to = buf_slice(&partition->ranges[i].to);
+        uint32_t at;
+
+        BINARY_SEARCH(at, ranges->count, slice_compare(buf_slice(&ranges->list[at].to), from) <= 0);
+        if (at < ranges->count && slice_compare(buf_slice(&ranges->list[at].from), to) < 0)
+            return true;
+    }
+    return false;
 }
 
 bool partition_is_dropped_at(const struct partition *partition, version_t version)

@@ -14,7 +14,8 @@ enum {
     PARTITIONS_MAX = 4096, /* of a table, including dropped ones that are still retained */
     PARTITION_COLUMNS_MAX = 16,
     DISTRIBUTION_COLUMNS_MAX = 64,
-    PARTITION_VALUES_MAX = 4096, /* of a LIST partition */
+    PARTITION_VALUES_MAX = 4096,  /* of a LIST partition */
+    PARTITION_RANGES_MAX = 16384, /* in a partition_ranges */
     PARTITION_KEY_BYTES_MAX = 1024,
     PARTITION_KEY_END = 0xFF
 };
@@ -37,6 +38,11 @@ enum period_unit {
     F(BUF(PARTITION_KEY_BYTES_MAX), from)   /* inclusive; empty for the minimum */ \
     F(BUF(PARTITION_KEY_BYTES_MAX + 1), to) /* exclusive */
 RECORD_DECLARE(partition_range, PARTITION_RANGE_FIELDS);
+
+/* A set of partition keys. The ranges ascend and do not overlap. */
+#define PARTITION_RANGES_FIELDS(F) \
+    F(LIST(INLINE(partition_range), count, PARTITION_RANGES_MAX), list)
+RECORD_DECLARE(partition_ranges, PARTITION_RANGES_FIELDS);
 
 /* A partition did not exist in the versions [dropped, restored). */
 #define PARTITION_GAP_FIELDS(F) \
@@ -126,6 +132,9 @@ bool partition_overlaps(const struct partition *partition, struct slice from, st
 /* The same for any of [bounds[0], bounds[1]), [bounds[2], bounds[3]) and so on, which ascend. */
 bool partition_overlaps_any(const struct partition *partition, const struct buf *bounds,
                             uint32_t count);
+/* Whether the partition can hold a key of the set. */
+bool partition_ranges_overlap(const struct partition_ranges *ranges,
+                              const struct partition *partition);
 bool partition_is_truncated_by(const struct partition *partition, version_t version);
 bool partition_is_dropped_by(const struct partition *partition, version_t version);
 /* Whether it was dropped at or before the version, and not restored since. */

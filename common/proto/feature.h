@@ -41,6 +41,8 @@ enum feature {
     /* A table job is retried instead of paused, RESUME restarts a running export, and the state of
      * an Iceberg table has a name that cleaners skip. */
     FEATURE_EXPORT_REPAIR = 4,
+    /* Tables record the dropped partitions that exports keep, and a database export can keep them. */
+    FEATURE_KEPT_PARTITIONS = 4,
     /* The state lists the precommitted loads that a timeout has discarded. */
     FEATURE_EXPIRED_PRECOMMITS = 4,
     /* A rebucketing waits for a checkpoint before it holds loads back. */

@@ -5,6 +5,7 @@
 #define TG_COMMON_PROTO_MSG_TASK_H
 
 #include "common/catalog/job.h"
+#include "common/catalog/partition.h"
 #include "common/proto/message.h"
 
 enum {
@@ -65,7 +66,10 @@ RECORD_DECLARE(export_tag, EXPORT_TAG_FIELDS);
     F(ADDED(BUF(TASK_METADATA_BYTES_MAX)), set) /* JSON; empty before the first consistent set */ \
     /* Routine Load: the table for rejected messages, if its id is not 0. */                      \
     F(ADDED(RECORD(job_target)), rejected)                                                        \
-    F(ADDED(UINT(uint32_t)), rejected_schema)
+    F(ADDED(UINT(uint32_t)), rejected_schema)                                                     \
+    /* Export: see lake_round.h. */                                                               \
+    F(ADDED(UINT(partition_id)), next_partition)                                                  \
+    F(ADDED(LIST(UINT(partition_id), origin_count, PARTITIONS_MAX)), origins)
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {

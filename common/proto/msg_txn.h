@@ -111,7 +111,9 @@ void stored_load_describe(const struct stored_load *stored, struct tg_errmsg *ms
     F(ADDED(RECORD(log_point)), applied)                                                          \
     F(ADDED(UINT(version_t)),                                                                     \
       pending) /* the table's last committed version, unless it is visible */                     \
-    F(ADDED(RECORD(stored_load)), stored) /* with TG_LABEL_EXISTS */
+    F(ADDED(RECORD(stored_load)), stored) /* with TG_LABEL_EXISTS */                              \
+    /* Dropped ranges that an export keeps, in which this load must create no partition. */       \
+    F(ADDED(RECORD(partition_ranges)), kept)
 MESSAGE_DECLARE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

@@ -9,32 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/catalog/declared_type.h"
-#include "common/types/type_widen.h"
-
-static const char *primitive_of(struct column_type type)
-{
-    static const char *const names[TYPE_KIND_LAST + 1] = {
-        [TYPE_BOOLEAN] = "boolean",  [TYPE_TINYINT] = "int",       [TYPE_SMALLINT] = "int",
-        [TYPE_INT] = "int",          [TYPE_BIGINT] = "long",       [TYPE_FLOAT] = "float",
-        [TYPE_DOUBLE] = "double",    [TYPE_DECIMAL] = "decimal",   [TYPE_DATE] = "date",
-        [TYPE_VARBINARY] = "binary", [TYPE_DATETIME] = "timestamp"};
-
-    return names[type.kind] != NULL ? names[type.kind] : "string";
-}
-
-/* Whether readers get the right values from files of the old type. If a restore has narrowed the type
- * within one of Iceberg's, the values that no longer fit are changes like any other. */
-static bool is_promotion(struct column_type from, struct column_type to)
-{
-    if (type_equal(from, to))
-        return true;
-    if (from.kind == TYPE_DECIMAL && to.kind == TYPE_DECIMAL)
-        return from.scale == to.scale && from.precision <= to.precision;
-    if (strcmp(primitive_of(from), primitive_of(to)) == 0)
-        return type_widens(from, to) || type_widens(to, from);
-    return (to.kind == TYPE_BIGINT || to.kind == TYPE_DOUBLE) && type_widens(from, to) &&
-           from.kind != TYPE_DECIMAL;
-}
+#include "common/catalog/iceberg_type.h"
 
 static bool is_instant(const struct iceberg_field *field)
 {
@@ -44,7 +19,7 @@ static bool is_instant(const struct iceberg_field *field)
 /* Whether a field can keep the id of an earlier one of its column. */
 static bool is_promoted(const struct iceberg_field *from, const struct iceberg_field *to)
 {
-    return is_promotion(from->type, to->type) && is_instant(from) == is_instant(to);
+    return iceberg_type_promotes(from->type, to->type) && is_instant(from) == is_instant(to);
 }
 
 /* `ids` has an id for each node of the tree. */
@@ -89,7 +64,7 @@ static void print_type(const struct type_node *node, const uint32_t *ids, struct
         buf_printf(out, "\"decimal(%u, %u)\"", node->type.precision, node->type.scale);
         break;
     default:
-        json_append_cstr(out, primitive_of(node->type));
+        json_append_cstr(out, iceberg_type_name(node->type));
     }
 }
 
@@ -142,12 +117,6 @@ static int choose_schema(struct iceberg_state *state, struct iceberg_contents *c
     return err;
 }
 
-/* A sum depends on the type in which it is read. */
-static bool gives_values(const struct iceberg_field *field, const struct schema_column *column)
-{
-    return (column->rule == RULE_SUM ? type_equal : is_promotion)(field->type, column->type);
-}
-
 /* The field of a column, or NULL. The search starts at index `hint`, where it usually ends. */
 static const struct iceberg_field *find_field(const struct iceberg_field *fields, uint32_t count,
                                               uint32_t column, uint32_t hint)
@@ -174,23 +143,6 @@ static const struct iceberg_field *find_kept_field(const struct iceberg_contents
 }
 
 /* ---- Nested fields. An `old` type is the JSON of an Iceberg type, as print_type wrote it. ---- */
-
-/* Unlike a column, an element is not promoted from float to double. It keeps its decimal digits when it
- * widens, whereas a reader of the old files would keep its binary ones. */
-static bool is_promoted_element(struct slice old, struct column_type type)
-{
-    char name[TYPE_TEXT_MAX];
-
-    if (type.kind != TYPE_DECIMAL)
-        return slice_equal_str(old, primitive_of(type)) ||
-               (type.kind == TYPE_BIGINT && slice_equal_str(old, "int"));
-    for (unsigned precision = 1; precision <= type.precision; precision++) {
-        snprintf(name, sizeof name, "decimal(%u, %u)", precision, type.scale);
-        if (slice_equal_str(old, name))
-            return true;
-    }
-    return false;
-}
 
 static bool inherit_ids(const struct json_value *old, const struct type_node *node, uint32_t *ids);
 
@@ -240,7 +192,7 @@ static bool inherit_ids(const struct json_value *old, const struct type_node *no
     case TYPE_STRUCT:
         return fields != NULL && inherit_fields(fields, node, ids);
     default:
-        return is_promoted_element(json_value_text(old), node->type);
+        return iceberg_type_promotes_element(json_value_text(old), node->type);
     }
 }
 
@@ -326,12 +278,13 @@ static bool map_column(struct iceberg_state *state, const struct iceberg_content
         field->reshaped_at = before->reshaped_at;
         field->required &= before->required;
         /* The table's zone can have changed while the column was a DATETIME. */
-        return gives_values(before, column) && strcmp(before->zone, field->zone) == 0;
+        return iceberg_type_gives_values(before->type, column) &&
+               strcmp(before->zone, field->zone) == 0;
     }
     field->id = state->last_field_id + 1;
     state->last_field_id += node_count(column);
     /* A column with an older id has changed its type, or was restored with its values. */
-    return column->id >= old->next_column_id && column->nullable && !column->has_initial;
+    return column->id >= old->next_column_id && iceberg_type_may_be_absent(column);
 }
 
 /* Some readers match a file's columns or statistics by name. */
@@ -357,9 +310,9 @@ const char *iceberg_schema_conflict(const struct iceberg_contents *contents,
 
         if (old == NULL)
             old = find_field(kept->former, kept->former_count, column->id, 0);
-        if (!in_all_files && (!column->nullable || column->has_initial))
+        if (!in_all_files && !iceberg_type_may_be_absent(column))
             return column->name;
-        if (old != NULL && (old->id != field->id || !gives_values(old, column) ||
+        if (old != NULL && (old->id != field->id || !iceberg_type_gives_values(old->type, column) ||
                             (field->required && !old->required)))
             return column->name;
         /* A restore has removed nested fields that the kept files have. */

@@ -522,8 +522,9 @@ static int remove_delete_files(struct lake_work *w, struct iceberg_partition *p)
 int lake_partition_merge(struct lake_work *w, struct iceberg_partition *p, enum key_model model)
 {
     /* Without key files, the order of a keyed partition's files matters. */
-    const bool may_reorder = model == KEY_DUPLICATE || p->files[0].keys.object.number != 0;
-    const int err = !p->kept && may_reorder ? merge_small_files(w, p) : 0;
+    const bool may_reorder =
+        model == KEY_DUPLICATE || (!p->kept && p->files[0].keys.object.number != 0);
+    const int err = may_reorder ? merge_small_files(w, p) : 0;
 
     return err != 0 || w->step->round->merge_on_read ? err : remove_delete_files(w, p);
 }

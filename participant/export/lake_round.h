@@ -51,6 +51,11 @@ struct lake_round {
     uint64_t keep_seconds; /* for how long a snapshot stays after it has been superseded */
     uint64_t file_rows;    /* 0 for the default */
     bool merge_on_read;    /* may write position deletes */
+    /* A dropped partition can never return if its origin is below `next_partition`, and not among
+     * `origins`. All are zero unless the table is DUPLICATE. */
+    partition_id next_partition;
+    uint32_t origin_count;
+    const partition_id *origins;
     bool keep_dropped_partitions;
     version_t
         skip_to_version; /* up to here, it may miss those whose changes are gone or cannot be exported */

@@ -184,6 +184,72 @@ static int keep_again(struct lake_work *w, const struct iceberg_partition *saved
     return 0;
 }
 
+static bool can_return(const struct lake_round *round, partition_id origin)
+{
+    for (uint32_t i = 0; i < round->origin_count; i++)
+        if (round->origins[i] == origin)
+            return true;
+    return origin >= round->next_partition;
+}
+
+static int compare_ranges(const void *left, const void *right)
+{
+    const struct iceberg_partition *a = left, *b = right;
+    const int order = slice_compare(buf_slice(&a->ranges), buf_slice(&b->ranges));
+
+    return order != 0 ? order : (a->id > b->id) - (a->id < b->id);
+}
+
+static bool have_same_columns(const struct iceberg_partition *a, const struct iceberg_partition *b)
+{
+    const struct iceberg_partition *both[] = {a, b};
+    struct buf bytes[] = {BUF_INIT, BUF_INIT};
+
+    for (size_t i = 0; i < 2; i++)
+        record_encode(iceberg_partition_record,
+                      &(struct iceberg_partition){.fields = both[i]->fields,
+                                                  .field_count = both[i]->field_count,
+                                                  .former = both[i]->former,
+                                                  .former_count = both[i]->former_count},
+                      &bytes[i]);
+    const bool are_equal = bytes[0].err == 0 && bytes[1].err == 0 &&
+                           slice_equal(buf_slice(&bytes[0]), buf_slice(&bytes[1]));
+    buf_close(&bytes[0]);
+    buf_close(&bytes[1]);
+    return are_equal;
+}
+
+static bool can_combine(const struct lake_round *round, const struct iceberg_partition *a,
+                        const struct iceberg_partition *b)
+{
+    return a->kept && b->kept && slice_equal(buf_slice(&a->ranges), buf_slice(&b->ranges)) &&
+           !can_return(round, a->origin) && !can_return(round, b->origin) &&
+           a->file_count + b->file_count <= ICEBERG_FILES_MAX && have_same_columns(a, b);
+}
+
+/* Combines the kept partitions of one range, and leaves the list unsorted. Late rows can create and
+ * drop a partition any number of times, and small files are merged only within a partition. */
+static void combine_kept(struct lake_step *step)
+{
+    struct iceberg_partition *list = step->contents->partitions, *into = list;
+    const uint32_t count = step->contents->partition_count;
+
+    if (count < 2)
+        return;
+    qsort(list, count, sizeof *list, compare_ranges);
+    for (struct iceberg_partition *p = list + 1; p < list + count; p++) {
+        if (!can_combine(step->round, into, p)) {
+            into = p;
+            continue;
+        }
+        lake_partition_retire_manifest(step, into);
+        lake_partition_retire_manifest(step, p);
+        for (uint32_t i = 0; i < p->file_count; i++)
+            *ICEBERG_APPEND(into->files, into->file_count) = p->files[i];
+        p->file_count = 0;
+    }
+}
+
 /* Comes before the change of the schema, which depends on the kept partitions. */
 static int update_kept(struct lake_work *w)
 {
@@ -233,7 +299,7 @@ static int check_overlap(struct lake_step *step, const struct iceberg_partition 
     step->is_unexportable = true;
     return tg_fail(step->msg, TG_CONFLICT,
                    "partition %s has rows in the range of the dropped partition %s, which "
-                   "the Iceberg table keeps; move them elsewhere and truncate it",
+                   "the Iceberg table keeps; move them elsewhere, then truncate and drop it",
                    live->name, kept->name);
 }
 
@@ -278,12 +344,14 @@ static int update_partitions(struct lake_work *w, const char *cause)
     for (uint32_t i = 0; i < contents->partition_count && err == 0; i++)
         if (contents->partitions[i].kept)
             err = check_columns(step, &contents->partitions[i], cause);
+    if (w->has_drop)
+        combine_kept(step);
     add_partitions(contents, map);
     for (uint32_t i = 0; i < map->count && err == 0; i++)
         err = lake_partition_update(
             w, &map->list[i], iceberg_find_partition(contents, map->list[i].id), cause != NULL);
     for (uint32_t i = 0; i < contents->partition_count && err == 0; i++)
-        if (contents->partitions[i].kept)
+        if (contents->partitions[i].kept && step->point->schema.key_model != KEY_DUPLICATE)
             err = check_overlap(step, &contents->partitions[i]);
     return err;
 }

@@ -14,10 +14,23 @@
 #include "common/catalog/row_key.h"
 
 #define NO_PARTITION UINT32_MAX
+#define KEPT_REASON                                                                               \
+    "; its partition was dropped, and this load cannot replace the rows that an export keeps of " \
+    "it; use RECOVER PARTITION, or put the row in another table"
 
 enum {
     CREATE_BYTES_MAX = 128 * 1024 /* of definitions in one request, which becomes a log entry */
 };
+
+static int open_indexes(struct partitioner *p)
+{
+    struct partition kept = {.range_count = p->plan->kept.count, .ranges = p->plan->kept.list};
+    const int err = partition_index_open(&p->index, &p->plan->partitions);
+
+    if (err != 0 || kept.range_count == 0)
+        return err;
+    return partition_index_open(&p->kept, &(struct partition_map){.count = 1, .list = &kept});
+}
 
 int partitioner_open(struct partitioner *p, const char *names, struct tg_errmsg *msg)
 {
@@ -29,7 +42,7 @@ int partitioner_open(struct partitioner *p, const char *names, struct tg_errmsg 
         if (partition_map_select(map, names, p->named, &reason) != 0)
             return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "%.400s", reason.text);
     }
-    return map->kind == PARTITION_NONE ? 0 : partition_index_open(&p->index, map);
+    return map->kind == PARTITION_NONE ? 0 : open_indexes(p);
 }
 
 void partitioner_close(struct partitioner *p)
@@ -38,6 +51,7 @@ void partitioner_close(struct partitioner *p)
     free(p->selected);
     free(p->named);
     partition_index_close(&p->index);
+    partition_index_close(&p->kept);
     buf_close(&p->key);
     *p = (struct partitioner){.plan = p->plan, .log = p->log, .fetch = p->fetch, .ctx = p->ctx};
 }
@@ -146,7 +160,8 @@ static const struct partition *define(const struct partitioner *p, const struct 
         struct partition *period = period_add_partition(create, column->type, "p", PERIOD_SECOND,
                                                         period_start(map->unit, time, 0),
                                                         period_start(map->unit, time, 1));
-        return period != NULL && shorten(&p->index, buf_slice(&p->key), period->ranges) == 0
+        return period != NULL && shorten(&p->index, buf_slice(&p->key), period->ranges) == 0 &&
+                       shorten(&p->kept, buf_slice(&p->key), period->ranges) == 0
                    ? period
                    : NULL;
     }
@@ -189,7 +204,8 @@ static int define_missing(struct partitioner *p, const struct row_batch *batch,
         if (p->partitions[row] != NO_PARTITION || !is_definable(map, batch, row))
             continue;
         struct slice key = key_of(p, batch, row);
-        if (key.len > PARTITION_KEY_BYTES_MAX || partition_index_find(&defined, key) != NULL)
+        if (key.len > PARTITION_KEY_BYTES_MAX || partition_index_find(&defined, key) != NULL ||
+            partition_index_find(&p->kept, key) != NULL)
             continue;
         const struct partition *added = define(p, batch, row, create);
         err = added == NULL
@@ -246,6 +262,9 @@ static void merge_plan(struct msg_txn_begin_reply *plan, struct msg_txn_begin_re
     plan->partitions.list = fetched->partitions.list;
     plan->has_more_partitions = false;
     fetched->partitions = old;
+    record_close(partition_ranges_record, &plan->kept);
+    plan->kept = fetched->kept;
+    fetched->kept = (struct partition_ranges){0};
     merge_nodes(plan, fetched);
 }
 
@@ -255,10 +274,11 @@ static int extend_plan(struct partitioner *p, const struct partition_map *create
     int err = p->fetch(p->ctx, create, &fetched);
 
     partition_index_close(&p->index);
+    partition_index_close(&p->kept);
     if (err == 0)
         merge_plan(p->plan, &fetched);
     msg_txn_begin_reply_close(&fetched);
-    return err != 0 ? err : partition_index_open(&p->index, &p->plan->partitions);
+    return err != 0 ? err : open_indexes(p);
 }
 
 /* Extends the plan until it has every partition that the batch can get. */
@@ -282,7 +302,10 @@ static int find_missing(struct partitioner *p, const struct row_batch *batch, st
                           create.list[0].name);
         if (err == 0 && !done) {
             err = extend_plan(p, &create);
-            progress = p->plan->tablet_count > tablets;
+            const bool found_kept_range =
+                create.count > 0 && partition_ranges_overlap(&p->plan->kept, &create.list[0]);
+
+            progress = p->plan->tablet_count > tablets || found_kept_range;
             done = err == 0 && look_up(p, batch);
         }
         partition_map_close(&create);
@@ -307,6 +330,8 @@ static void filter(struct partitioner *p, struct row_batch *batch, const struct 
             buf_append_str(&reason, "no partition for this tuple. tuple=");
             partition_key_print(&p->plan->partitions, &p->plan->schema, key_of(p, batch, row),
                                 &reason);
+            if (partition_index_find(&p->kept, buf_slice(&p->key)) != NULL)
+                buf_append_str(&reason, KEPT_REASON);
             error_log_add(
                 p->log, buf_cstr(&reason) != NULL ? (const char *)reason.data : ERROR_LOG_NO_REASON,
                 field_rows_line(source, row, &line));

@@ -25,6 +25,7 @@ struct partitioner {
     uint32_t capacity; /* of `partitions` and `selected`, in rows */
     bool *named;       /* per partition; NULL without the partitions header */
     struct partition_index index;
+    struct partition_index kept; /* of plan->kept */
     struct buf key;
 };
 

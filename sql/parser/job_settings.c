@@ -326,17 +326,18 @@ static int set_positions(const struct properties *given, struct job *job, struct
 static int check_database_export(const struct job *job, struct tg_errmsg *msg)
 {
     enum { LOCATION_MAX = EXPORT_LOCATION_BYTES - EXPORT_FOLDER_BYTES - 1 };
-    const char *property = job->lake.keep_dropped_partitions ? "keep_dropped_partitions"
-                           : job->targets[0].headers.count > 0
-                               ? job->targets[0].headers.list[0].name
-                           : properties_get(&job->source, "catalog.table") != NULL ? "catalog.table"
-                                                                                   : NULL;
 
-    if (property != NULL)
+    if (properties_get(&job->source, "catalog.table") != NULL)
         return tg_fail(msg, TG_INVALID,
-                       "export %s is of a database, and '%s' is only for one table; give that "
-                       "table an export of its own",
-                       job->name, property);
+                       "export %s is of a database, and 'catalog.table' is only for one table; "
+                       "give that table an export of its own",
+                       job->name);
+    if (properties_get(&job->targets[0].headers, "skip_to_version") != NULL &&
+        (job->id == 0 || !job->lake.keep_dropped_partitions))
+        return tg_fail(msg, TG_INVALID,
+                       "export %s is of a database, and takes 'skip_to_version' only when a table "
+                       "asks for it; set it with ALTER EXPORT then",
+                       job->name);
     if (strlen(job->lake.location) > LOCATION_MAX)
         return tg_fail(msg, TG_INVALID,
                        "the location of export %s is too long to append table names to; use at "

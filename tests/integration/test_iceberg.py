@@ -110,17 +110,13 @@ def test_nested_fields_of_kept_partitions(shared):
     reshape(export, "STRUCT<a:INT,b:INT>", 101, {"b": 2})
     rows = [(1, {"a": 1, "b": None}), (101, {"a": None, "b": 2})]
     assert export.wait().read(4)[1] == sorted(map(repr, rows))
-    export.sql("RESTORE TABLE @ TO VERSION 2")  # the kept files never had the field
+    export.sql("RESTORE TABLE @ TO VERSION 2 FORCE")  # the kept files never had the field
     assert export.wait().read(5)[1] == [repr((1, {"a": 1}))]
 
     export.sql("RESTORE TABLE @ TO VERSION 4")
     export.sql("ALTER TABLE @ DROP PARTITION p1")
     assert export.wait().read(7)[1] == sorted(map(repr, rows))
-    export.sql("ALTER TABLE @ MODIFY COLUMN s STRUCT<a:INT,b:DECIMAL(12,2)>")
-    export.wait_failing("column s needs all files rewritten")
-    export.sql("RESTORE TABLE @ TO VERSION 7")
-    export.sql("RESUME EXPORT @")
-    assert export.wait().read(9)[1] == sorted(map(repr, rows))
+    export.refuses("ALTER TABLE @ MODIFY COLUMN s STRUCT<a:INT,b:DECIMAL(12,2)>", "column 's'")
 
 
 def operation(table):
@@ -403,13 +399,15 @@ def test_dropped_partitions_are_kept(shared):
     expected = ["k", "v"], sorted(repr((k, 0)) for k in (1, 2, 102, 201))
     assert table.read(table.version) == expected
 
+    # Nothing is refused without an export, so the next one must check its files.
+    export.sql("STOP EXPORT @")
     export.sql(f"ALTER TABLE @ ADD {RANGES[0]}")
     export.insert([1])
-    export.wait_paused("in the range of the dropped partition p0")
+    export.start().wait_paused("in the range of the dropped partition p0")
     export.sql("TRUNCATE TABLE @ PARTITION (p0)")
+    export.sql("STOP EXPORT @")
     export.sql("ALTER TABLE @ ADD COLUMN n INT DEFAULT '7'")
-    export.sql("RESUME EXPORT @")
-    export.wait_failing("column n needs all files rewritten")
+    export.start().wait_failing("column n needs all files rewritten")
     export.sql("ALTER TABLE @ DROP COLUMN n")
     export.sql("RESUME EXPORT @")
     table = export.wait()
@@ -547,8 +545,9 @@ def assert_keys(export, *keys):
 @pytest.mark.parametrize("case", ["dropped", "recovered", "rebucketed", "replaced"])
 def test_drop_that_cannot_be_exported_is_skipped_by_choice(shared, case):
     export = start_keeping(shared, f"skip_{case}")
+    export.sql("STOP EXPORT @")
     export.sql("ALTER TABLE @ ADD COLUMN n INT DEFAULT '7'")
-    export.wait_failing("column n needs all files rewritten")
+    export.start().wait_failing("column n needs all files rewritten")
     export.insert([102, 202])
     if case != "dropped":
         export.sql("CLUSTER TABLE @ BUCKETS 3")
@@ -741,7 +740,8 @@ def test_undo_continues_the_export_that_a_restore_stopped(shared):
     export.sql(f"ALTER TABLE @ ADD {RANGES[1]}")
     export.insert([101])
     export.start().sql("ALTER TABLE @ DROP PARTITION p1")
-    export.sql("RESTORE TABLE @ TO VERSION 1")
+    export.refuses("RESTORE TABLE @ TO VERSION 1", "that type of column 'v'")
+    export.sql("RESTORE TABLE @ TO VERSION 1 FORCE")
     export.wait_failing("column v needs all files rewritten")
     export.sql("RESTORE TABLE @ TO VERSION 4")
     assert_keys(export, 1, 101)

@@ -84,6 +84,9 @@ class Export:
     def sql(self, statement, **kwargs):
         return self.c.sql(statement.replace("@", self.name), "d", **kwargs)
 
+    def refuses(self, statement, reason):
+        assert reason in self.sql(statement, fails=True)
+
     def start(self, location=None):
         location = location or (f"s3://b/{self.name}" if self.server else self.folder)
         properties = ", ".join(f'"{name}" = "{value}"' for name, value in self.properties.items())
@@ -308,6 +311,53 @@ class KeptHistory(History):
         else:
             self.recoverable.clear()
         yield
+
+
+class RefusedHistory(History):
+    """Changes the columns and partitions of a table whose export keeps the dropped ones. Whatever
+    is accepted must be exported, and the lake must have the live and the dropped rows."""
+
+    def __init__(self, export, random):
+        super().__init__(export, random, [])
+        self.dropped = {}  # the rows of each partition's last drop, by its id
+
+    def partitions(self):
+        return {row[1]: row[0] for row in self.export.sql("SHOW PARTITIONS FROM @")["data"]}
+
+    def rows(self, partition=None):
+        clause = f" PARTITION ({partition})" if partition else ""
+        return [tuple(map(int, r)) for r in self.export.sql(f"SELECT k, v FROM @{clause}")["data"]]
+
+    def change(self):
+        pick, columns, live = self.random.choice, self.columns(), self.partitions()
+        version = int(self.export.job()["LatestVersion"])
+        p, name = self.random.randrange(3), f"c{pick(range(14))}"
+        column = pick([c for c in columns if c not in ("k", "v")] or ["none"])
+        wider = pick(WIDER.get(columns.get(column), ["BIGINT"]))
+        added = pick([pick([*WIDER]), "INT DEFAULT '7'", "INT NOT NULL DEFAULT '8'"])
+        statement = pick(
+            [
+                f"ALTER TABLE @ DROP PARTITION p{p}",
+                pick([f"ALTER TABLE @ ADD {RANGES[p]}", f"RECOVER PARTITION p{p} FROM @"]),
+                f"ALTER TABLE @ ADD COLUMN {name} {added}",
+                f"ALTER TABLE @ DROP COLUMN {column}",
+                f"ALTER TABLE @ RENAME COLUMN {column} {name}",
+                f"ALTER TABLE @ MODIFY COLUMN {column} {wider}",
+                f"RESTORE TABLE @ TO VERSION {max(version - self.random.randrange(8), 0)}",
+            ]
+        )
+        if "DROP PARTITION" in statement and f"p{p}" in live:
+            self.dropped[live[f"p{p}"]] = self.rows(f"p{p}")
+        self.attempt(statement)
+        self.log[-1] += (version,)
+
+    def check(self):
+        print(self.export.name, self.log)
+        self.log.clear()
+        table, live = self.export.wait(), self.partitions().values()
+        kept = [row for p, rows in self.dropped.items() if p not in live for row in rows]
+        found = [tuple(map(int, r[1:-1].split(",")[:2])) for r in table.read(table.version)[1]]
+        assert sorted(found) == sorted(self.rows() + kept)
 
 
 def start_histories(create, random):

@@ -80,7 +80,7 @@ struct database_survey database_export_survey(const struct state *state, const s
     for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
         if (export_table_job(state, database, table) != NULL)
             continue;
-        if (export_check_room(state, table, NULL) == 0)
+        if (export_check_room(state, table, 1, NULL) == 0)
             survey.has_changes = true;
         else
             survey.skipped = table;

@@ -735,12 +735,19 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
 
     _Static_assert((int)TASK_TAGS_MAX >= SAVEPOINTS_MAX, "every savepoint becomes a tag");
     struct export_tag tags[SAVEPOINTS_MAX];
+    partition_id origins[PARTITIONS_MAX];
     struct msg_task order = {
         .lake = job->lake, .tag_count = retention->savepoint_count, .tags = tags};
 
     for (uint32_t i = 0; i < retention->savepoint_count; i++) {
         memcpy(tags[i].name, retention->savepoints[i].name, sizeof tags[i].name);
         tags[i].version = retention->savepoints[i].version;
+    }
+    if (job->lake.keep_dropped_partitions && table->schema.key_model == KEY_DUPLICATE) {
+        order.next_partition = view->state->next_partition;
+        order.origins = origins;
+        for (uint32_t i = 0; i < table->partitions.count; i++)
+            origins[order.origin_count++] = partition_origin(&table->partitions.list[i]);
     }
     order.lake.progress.version = export_held_version(table, job);
     start_task(view, planner, order);
@@ -792,7 +799,7 @@ static void plan_database(const struct job_view *view, struct job_planner *plann
     const bool has_round = job->lake.round.time_us != 0;
 
     planner->error[0] = '\0';
-    if (survey.skipped != NULL && export_check_room(view->state, survey.skipped, &why) != 0)
+    if (survey.skipped != NULL && export_check_room(view->state, survey.skipped, 1, &why) != 0)
         snprintf(planner->error, sizeof planner->error, "could not add table %s: %.400s",
                  survey.skipped->name, why.text);
     if (has_round && survey.is_waiting)

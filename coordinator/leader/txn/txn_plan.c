@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/knob.h"
+#include "coordinator/machine/apply/kept_partitions.h"
 #include "coordinator/machine/state/auto_increment.h"
 #include "coordinator/machine/state/rebucket.h"
 
@@ -83,6 +84,19 @@ static int fill_tablets(const struct state *state, const struct table *table, pa
     return 0;
 }
 
+/* A new row of a keyed table could not replace a kept row, and neither could an overwrite. The
+ * leader creates no such partition in a keyed table, so those loads can ask for the ranges later. */
+static void fill_kept(const struct state *state, const struct table *table, bool overwrites,
+                      bool all_partitions, struct msg_txn_begin_reply *reply)
+{
+    if (table->kept.range_count == 0 || (table->schema.key_model == KEY_DUPLICATE && !overwrites))
+        return;
+    if (overwrites || all_partitions)
+        reply->kept = kept_ranges(state, table);
+    else
+        reply->has_more_partitions = true;
+}
+
 static int fill_table(const struct state *state, const struct table *table, partition_id staged,
                       bool all_partitions, struct msg_txn_begin_reply *reply)
 {
@@ -106,6 +120,7 @@ int txn_plan_fill_lease(const struct state *state, const struct load_lease *leas
     reply->rowset = lease->first_rowset;
     reply->load_no = 1;
     reply->placement_epoch = table->placement_epoch;
+    fill_kept(state, table, false, false, reply);
     return fill_table(state, table, 0, false, reply);
 }
 
@@ -132,5 +147,6 @@ int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id ro
         reply->auto_end = range->end;
         reply->must_scan_keys = auto_increment_must_scan(table);
     }
+    fill_kept(state, table, load->commit_options.overwrite, all_partitions, reply);
     return fill_table(state, table, load->commit_options.staged, all_partitions, reply);
 }

@@ -8,6 +8,7 @@
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/jobs.h"
+#include "coordinator/machine/apply/kept_partitions.h"
 #include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
@@ -85,6 +86,8 @@ static int check_draft(const struct state *state, const struct table *table,
     if (err == 0)
         err = export_check_schema(state, table, draft, msg);
     if (err == 0)
+        err = kept_check_alter(state, table, draft, msg);
+    if (err == 0)
         err = table_check_schema_limits(table, draft, msg);
     if (err == 0)
         err = txn_check_state_size(state, msg);
@@ -146,6 +149,7 @@ int apply_alter_columns(struct state *state, const struct command_alter_schema *
             table->column_removed = table->committed;
     }
     table_set_schema(table, &draft);
+    kept_note_schema(table);
     jobs_follow_schema(state, table);
     txn_report(txn, result);
     result->time_us = txn->commit_us;

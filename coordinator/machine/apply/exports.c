@@ -153,13 +153,25 @@ void export_drop_hold(struct state *state, const struct job *job)
     memmove(hold, hold + 1, (size_t)(last - hold) * sizeof *hold);
 }
 
-void export_release_history(const struct table *table, const struct job *job)
+void export_release_history(const struct table *table, const struct job *job, version_t version)
 {
     struct hold *hold = find_hold(table, job);
 
-    TG_CHECK(!job->lake.keep_dropped_partitions);
+    TG_CHECK(version <= table->visible);
     if (hold != NULL)
-        hold->version = table->visible;
+        hold->version = version;
+}
+
+const struct job *export_keeper(const struct state *state, const struct table *table,
+                                const struct job *except)
+{
+    for (uint32_t i = 0; i < table->retention.hold_count; i++) {
+        const struct job *job = export_with_hold(state, &table->retention.holds[i]);
+
+        if (job != NULL && job != except && job->lake.keep_dropped_partitions)
+            return job;
+    }
+    return NULL;
 }
 
 bool export_may_release_history(const struct state *state, const struct job *job)
@@ -201,9 +213,9 @@ int export_check_location(const struct state *state, const struct job *job, stru
     return 0;
 }
 
-static int check_holds(const struct table *table, struct tg_errmsg *msg)
+static int check_holds(const struct table *table, uint32_t added, struct tg_errmsg *msg)
 {
-    if (table->retention.hold_count >= HOLDS_MAX)
+    if (table->retention.hold_count + added > HOLDS_MAX)
         return tg_fail(msg, TG_REFUSED,
                        "table %s has too many holds (limit %d); drop one whose consumer no longer "
                        "needs its versions",
@@ -211,11 +223,12 @@ static int check_holds(const struct table *table, struct tg_errmsg *msg)
     return 0;
 }
 
-int export_check_room(const struct state *state, const struct table *table, struct tg_errmsg *msg)
+int export_check_room(const struct state *state, const struct table *table, uint32_t count,
+                      struct tg_errmsg *msg)
 {
-    if (state->jobs.count >= JOBS_LIMIT)
+    if (state->jobs.count + count > JOBS_LIMIT)
         return tg_fail(msg, TG_LIMIT, "the cluster already has %d jobs; stop some", JOBS_LIMIT);
-    return txn_check_state_size(state, msg) != 0 ? TG_LIMIT : check_holds(table, msg);
+    return txn_check_state_size(state, msg) != 0 ? TG_LIMIT : check_holds(table, count, msg);
 }
 
 int export_check_new(const struct state *state, const struct job *job, struct tg_errmsg *msg)
@@ -231,7 +244,7 @@ int export_check_new(const struct state *state, const struct job *job, struct tg
                        "could not export table %s: it has a row TTL, and " TTL_REASON
                        "; drop old partitions instead",
                        table->name);
-    return check_holds(table, msg) != 0 ? TG_REFUSED : export_check_location(state, job, msg);
+    return check_holds(table, 1, msg) != 0 ? TG_REFUSED : export_check_location(state, job, msg);
 }
 
 int export_check_schema(const struct state *state, const struct table *table,

@@ -7,9 +7,10 @@
 
 /* Checks the table and the location of a job that is about to be added. */
 int export_check_new(const struct state *state, const struct job *job, struct tg_errmsg *msg);
-/* Checks the limits on jobs, holds and state size before a table job (one table's part of a
- * database export) is added. Returns 0, TG_LIMIT, or TG_REFUSED for too many holds. */
-int export_check_room(const struct state *state, const struct table *table, struct tg_errmsg *msg);
+/* Checks the limits on jobs, holds and state size before a table gets `count` table jobs (its
+ * parts of database exports). Returns 0, TG_LIMIT, or TG_REFUSED for too many holds. */
+int export_check_room(const struct state *state, const struct table *table, uint32_t count,
+                      struct tg_errmsg *msg);
 /* Whether two export locations are equal, or one is inside the other. */
 bool export_locations_overlap(const char *a, const char *b);
 /* TG_EXISTS if the job's location overlaps that of another. */
@@ -17,8 +18,12 @@ int export_check_location(const struct state *state, const struct job *job, stru
 /* The export of a table has a hold from when it is added until it ends. */
 void export_add_hold(struct state *state, const struct job *job);
 void export_drop_hold(struct state *state, const struct job *job);
-/* Lets the versions before the visible one expire. The job then has to rewrite the live table. */
-void export_release_history(const struct table *table, const struct job *job);
+/* Lets the versions before `version` expire. The job may then have to rewrite the live table. */
+void export_release_history(const struct table *table, const struct job *job, version_t version);
+/* An export or table job that keeps the table's dropped partitions, or NULL. Skips the job `except`,
+ * which may be NULL. */
+const struct job *export_keeper(const struct state *state, const struct table *table,
+                                const struct job *except);
 /* Whether the job is a table job that holds versions from before its round, and can do without
  * them. A user cannot stop one table job, so a failing one must not keep versions for ever. */
 bool export_may_release_history(const struct state *state, const struct job *job);

@@ -6,12 +6,15 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/kept_partitions.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/dependents.h"
@@ -185,6 +188,7 @@ static void add_job(struct state *state, const struct job *given, enum job_state
     job->last_version = job->failed_at = 0; /* a backup has those of another cluster */
     if (job->kind == EXPORT_JOB && !job->lake.is_database)
         export_add_hold(state, job);
+    kept_start(state, job, false);
 }
 
 int apply_load_job_create(struct state *state, const struct command_job *command,
@@ -248,13 +252,50 @@ int apply_load_job_import(struct state *state, const struct command_job *command
     return 0;
 }
 
-static void inherit_settings(struct job *job, const struct job *database)
+static void inherit_settings(const struct state *state, struct job *job, const struct job *database)
 {
+    const struct table *table = catalog_stored_table(&state->catalog, job->targets[0].table);
+
+    job->lake.keep_dropped_partitions = database->lake.keep_dropped_partitions && table != NULL &&
+                                        table->partitions.kind != PARTITION_NONE;
     memcpy(job->owner, database->owner, sizeof job->owner);
     job->limits = database->limits;
     job->lake.keep_seconds = database->lake.keep_seconds;
     job->lake.file_rows = database->lake.file_rows;
     job->lake.merge_on_read = database->lake.merge_on_read;
+}
+
+/* Passes skip_to_version from a database export to its table jobs. Each table numbers its own
+ * versions, so the property must not reach a version that a table has yet to commit. */
+static void distribute_skip(struct state *state, struct job *database)
+{
+    struct properties *given = &database->targets[0].headers;
+    const char *text = properties_get(given, "skip_to_version");
+    uint64_t version;
+
+    if (!database->lake.is_database || text == NULL ||
+        !ascii_parse_uint(text, 0, INT64_MAX, &version))
+        return;
+    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, database, &t);) {
+        const struct table *table = catalog_stored_table(&state->catalog, t.job->targets[0].table);
+        char number[24];
+
+        if (!t.job->lake.keep_dropped_partitions)
+            continue;
+        snprintf(number, sizeof number, "%" PRIu64, MIN(version, table->visible));
+        properties_set(&t.job->targets[0].headers, "skip_to_version", number);
+    }
+    properties_remove(given, "skip_to_version");
+}
+
+static int check_stops_keeping(const struct state *state, const struct job *job,
+                               struct tg_errmsg *msg)
+{
+    int err = kept_check_disable(state, job, msg);
+
+    for (struct table_jobs t = {0}; err == 0 && jobs_next_table(&state->jobs, job, &t);)
+        err = kept_check_disable(state, t.job, msg);
+    return err;
 }
 
 /* The offsets in the command are current, because nothing changes within a paused generation. */
@@ -269,11 +310,21 @@ int apply_load_job_alter(struct state *state, const struct command_job *command,
     if (job->kind == EXPORT_JOB && job->outdated &&
         export_check_location(state, &command->job, &result->msg) != 0)
         return TG_EXISTS;
+    if (!command->job.lake.keep_dropped_partitions &&
+        check_stops_keeping(state, job, &result->msg) != 0)
+        return TG_REFUSED;
     record_close(job_record, job);
     record_copy(job_record, &command->job, job);
     job->generation++;
-    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);)
-        inherit_settings(t.job, job);
+    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
+        /* A drop can have added the table job before a restored export got its own location. */
+        free(t.job->lake.location);
+        t.job->lake.location = tg_must_strdup(job->lake.location);
+        inherit_settings(state, t.job, job);
+        kept_start(state, t.job, false);
+    }
+    kept_start(state, job, false);
+    distribute_skip(state, job);
     return 0;
 }
 
@@ -509,6 +560,50 @@ void jobs_suspend_owner(struct state *state, const char *owner)
 
 /* ---- Database exports ---- */
 
+/* Invalidates pointers to jobs. */
+static void add_table_job(struct state *state, const struct job *database,
+                          const struct table *table)
+{
+    struct job_target target = {.table = table->id};
+    struct job job = {.kind = EXPORT_JOB,
+                      .db = table->db,
+                      .target_count = 1,
+                      .targets = &target,
+                      .lake = {.location = database->lake.location, .is_table_job = true}};
+    memcpy(target.name, table->name, sizeof target.name);
+    memcpy(job.name, database->name, sizeof job.name);
+    inherit_settings(state, &job, database);
+    state->seq++; /* for its id */
+    add_job(state, &job, database->state, 0);
+}
+
+static bool would_miss_drop(const struct state *state, const struct job *job,
+                            const struct table *table)
+{
+    return job->lake.is_database && job->lake.keep_dropped_partitions && job->db == table->db &&
+           export_table_job(state, job, table) == NULL;
+}
+
+int jobs_prepare_drop(struct state *state, const struct table *table, struct tg_errmsg *msg)
+{
+    uint32_t missing = 0;
+
+    for (uint32_t i = 0; i < state->jobs.count; i++) {
+        const struct job *job = &state->jobs.list[i];
+        const int err = would_miss_drop(state, job, table)
+                            ? export_check_room(state, table, ++missing, msg)
+                            : 0;
+
+        if (err != 0)
+            return tg_wrap(msg, err, "export %s could not keep the partitions of table %s",
+                           job->name, table->name);
+    }
+    for (uint32_t i = 0; missing > 0 && i < state->jobs.count; i++)
+        if (would_miss_drop(state, &state->jobs.list[i], table))
+            add_table_job(state, &state->jobs.list[i], table);
+    return 0;
+}
+
 /* Adds the missing table jobs of a database export. Returns false if it has added as many as one
  * command may. Skips a table whose job would exceed a limit; the leader reports such tables.
  * Invalidates pointers to jobs. */
@@ -521,19 +616,9 @@ static bool add_table_jobs(struct state *state, const struct database *db, uint6
         const struct job *database = jobs_find(&state->jobs, id);
 
         if (export_table_job(state, database, table) != NULL ||
-            export_check_room(state, table, NULL) != 0)
+            export_check_room(state, table, 1, NULL) != 0)
             continue;
-        struct job_target target = {.table = table->id};
-        struct job job = {.kind = EXPORT_JOB,
-                          .db = db->id,
-                          .target_count = 1,
-                          .targets = &target,
-                          .lake = {.location = database->lake.location, .is_table_job = true}};
-        memcpy(target.name, table->name, sizeof target.name);
-        memcpy(job.name, database->name, sizeof job.name);
-        inherit_settings(&job, database);
-        state->seq++; /* for its id */
-        add_job(state, &job, JOB_RUNNING, 0);
+        add_table_job(state, database, table);
         added++;
     }
     state->growth_steps += added > 0;
@@ -565,11 +650,12 @@ int apply_export_round(struct state *state, const struct command_job_step *comma
         point->time_us = job->lake.round.time_us;
         point->version = table->visible;
         memcpy(point->name, table->name, sizeof point->name);
-        if (t.job->state != JOB_PAUSED)
-            continue;
-        /* A user cannot stop one table job, so a failed one must not keep versions for ever. */
-        export_release_history(table, t.job);
-        if (export_may_retry(t.job, table)) {
+        /* A user cannot stop one table job, so a failed one keeps as few versions as it can. */
+        if (t.job->lake.keep_dropped_partitions)
+            export_release_history(table, t.job, kept_needed_version(table, t.job));
+        else if (t.job->state == JOB_PAUSED)
+            export_release_history(table, t.job, table->visible);
+        if (t.job->state == JOB_PAUSED && export_may_retry(t.job, table)) {
             t.job->failed = false;
             set_state(state, t.job, JOB_RUNNING, "");
         }
@@ -699,7 +785,9 @@ int apply_load_job_retry(struct state *state, const struct command_job_step *com
     struct job *job = find_running(state, &command->batch);
     struct database *db = job != NULL ? catalog_database_by_id(&state->catalog, job->db) : NULL;
     if (db != NULL && export_may_release_history(state, job)) {
-        export_release_history(catalog_live_table(&state->catalog, job->targets[0].table), job);
+        const struct table *table = catalog_live_table(&state->catalog, job->targets[0].table);
+
+        export_release_history(table, job, table->visible);
         return 0;
     }
     if (db == NULL || job->kind != BROKER_LOAD)

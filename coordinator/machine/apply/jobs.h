@@ -30,6 +30,10 @@ void jobs_follow_undo(struct state *state, const struct table *table, version_t 
  * from `old` to `now`. If not, sets `why`. */
 bool job_fits_schema(const struct job *job, table_id table, const struct schema *old,
                      const struct schema *now, struct tg_errmsg *why);
+/* Call as the last check before partitions are dropped. Adds the table's job to each database export
+ * that keeps dropped partitions and lacks that job, so that its hold keeps the rows. Fails as
+ * export_check_room does, and then changes nothing. Invalidates pointers to jobs. */
+int jobs_prepare_drop(struct state *state, const struct table *table, struct tg_errmsg *msg);
 /* Call after table_set_schema. Marks the jobs whose fields would now be ignored or go to other
  * columns as outdated. That pauses a Routine Load. A Broker Load can no longer commit, and the
  * leader cancels it. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Adding, dropping and truncating partitions. */
+/* Adding partitions, and placing their replicas. */
 #include "coordinator/machine/apply/partitions.h"
 
 #include <inttypes.h>
@@ -10,11 +10,9 @@
 #include "common/base/check.h"
 #include "common/catalog/partition_key.h"
 #include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/kept_partitions.h"
 #include "coordinator/machine/apply/txn_check.h"
-#include "coordinator/machine/apply/txn_transition.h"
-#include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/partitions.h"
-#include "coordinator/machine/state/recycle_bin.h"
 
 /* ---- Placement ---- */
 
@@ -137,6 +135,7 @@ struct staging {
     struct partition_map *staged;
     struct partition_names table_names, staged_names;
     struct partition_index index; /* of the table */
+    struct partition_ranges kept;
     /* The staged ranges, as a tree of <search.h>: inserting into an index would move its entries.
      * They number their partitions after the table's. */
     void *tree;
@@ -249,6 +248,9 @@ static int stage(struct staging *s, const struct partition *given)
 
     if (err != 0 || (s->command->automatic && find_overlap(s, given) != NULL))
         return err;
+    if (s->command->automatic &&
+        kept_check_partition(s->state, s->table, &s->kept, given, NULL) != 0)
+        return 0; /* a load finds the range in its next plan, and filters the rows */
     for (partition_id n = s->state->next_partition + s->staged->count; name_is_taken(s, named.name);
          n++) {
         if (!s->command->automatic)
@@ -266,7 +268,7 @@ static int stage(struct staging *s, const struct partition *given)
         start_after_previous(s, &added->ranges[0]);
     for (uint32_t i = 0; err == 0 && i < added->range_count; i++)
         err = index_range(s, s->staged->count - 1, &added->ranges[i]);
-    return err;
+    return err != 0 ? err : kept_check_partition(s->state, s->table, &s->kept, added, s->msg);
 }
 
 int partitions_check_limits(const struct state *state, const struct table *table,
@@ -309,6 +311,7 @@ int partitions_stage(const struct state *state, const struct table *table,
                         .staged = staged,
                         .table_names.map = &table->partitions,
                         .staged_names.map = staged,
+                        .kept = kept_ranges(state, table),
                         .msg = msg};
     int err = 0;
 
@@ -319,6 +322,7 @@ int partitions_stage(const struct state *state, const struct table *table,
     for (uint32_t i = 0; err == 0 && i < command->partitions.count; i++)
         err = stage(&s, &command->partitions.list[i]);
     partition_index_close(&s.index);
+    record_close(partition_ranges_record, &s.kept);
     tdestroy(s.tree, free);
     return err == 0 && staged->count > 0 ? partitions_check_limits(state, table, staged, msg) : err;
 }
@@ -349,8 +353,8 @@ void partition_create(struct state *state, struct table *table, const struct par
     }
 }
 
-static int find_table(const struct state *state, const struct command_partitions *command,
-                      struct table **table, struct apply_result *result)
+int partitions_find_table(const struct state *state, const struct command_partitions *command,
+                          struct table **table, struct apply_result *result)
 {
     result->table = command->table;
     *table = catalog_table_by_id(&state->catalog, command->table);
@@ -370,7 +374,7 @@ int apply_partition_add(struct state *state, const struct command_partitions *co
     struct placement placement = {0};
     struct partition_map staged = {0};
     struct table *table;
-    int err = find_table(state, command, &table, result);
+    int err = partitions_find_table(state, command, &table, result);
 
     if (err != 0)
         return err;
@@ -386,66 +390,4 @@ int apply_partition_add(struct state *state, const struct command_partitions *co
     result->repeated = err == 0 && staged.count == 0;
     partition_map_close(&staged);
     return err;
-}
-
-/* ---- Dropping and truncating ---- */
-
-static int replace(struct state *state, const struct command_partitions *command, bool drop,
-                   struct apply_result *result)
-{
-    bool named[PARTITIONS_MAX] = {0};
-    const struct txn *precommitted[PARTITIONS_MAX] = {0};
-    bool any = false;
-    struct table *table;
-    int err = find_table(state, command, &table, result);
-
-    if (err != 0)
-        return err;
-    struct partition_names names = {.map = &table->partitions};
-    if (drop && !command->force)
-        partitions_open_txns(state, table, true, precommitted);
-    for (uint32_t i = 0; i < command->partitions.count; i++) {
-        const struct partition *given = &command->partitions.list[i];
-        const struct partition *partition = partition_names_find(&names, given->name);
-        if (partition == NULL || (given->id != 0 && given->id != partition->id)) {
-            if (command->if_exists)
-                continue;
-            return tg_fail(&result->msg, TG_NOT_FOUND, "Unknown partition '%s' in table '%s'",
-                           given->name, table->name);
-        }
-        const struct dependent blocker = {
-            .kind = DEPENDENT_PRECOMMITTED,
-            .txn = (struct txn *)precommitted[partition - table->partitions.list]};
-        if (blocker.txn != NULL) {
-            char failure[NAME_BYTES + 32];
-
-            snprintf(failure, sizeof failure, "could not drop partition '%s'", partition->name);
-            return dependent_refuse(state, &blocker, failure, true, &result->msg);
-        }
-        any = named[partition - table->partitions.list] = true;
-    }
-    result->repeated = !any;
-    if (!any || (err = txn_check_unpublished(state, table, &result->msg)) != 0)
-        return err;
-    const struct txn *txn =
-        drop ? txn_commit_drop(state, table, named) : txn_commit_truncate(state, table, named);
-    for (uint32_t i = 0; drop && i < table->partitions.count; i++)
-        if (named[i])
-            recycle_partition(state, table, table->partitions.list[i].id, txn->commit_us,
-                              command->recycle_s);
-    txn_report(txn, result);
-    result->time_us = txn->commit_us;
-    return 0;
-}
-
-int apply_partition_drop(struct state *state, const struct command_partitions *command,
-                         struct apply_result *result)
-{
-    return replace(state, command, true, result);
-}
-
-int apply_partition_truncate(struct state *state, const struct command_partitions *command,
-                             struct apply_result *result)
-{
-    return replace(state, command, false, result);
 }

@@ -35,5 +35,9 @@ int partitions_check_limits(const struct state *state, const struct table *table
 /* Creates a staged partition and its tablets. */
 void partition_create(struct state *state, struct table *table, const struct partition *staged,
                       const struct placement *placement);
+/* Finds the live, partitioned table of a command, and names it in the result. Fails with TG_NOT_FOUND,
+ * TG_INVALID, or TG_STALE if the command was planned for other dynamic partition properties. */
+int partitions_find_table(const struct state *state, const struct command_partitions *command,
+                          struct table **table, struct apply_result *result);
 
 #endif

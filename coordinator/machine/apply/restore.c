@@ -6,8 +6,10 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/jobs.h"
+#include "coordinator/machine/apply/kept_partitions.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/auto_increment.h"
@@ -172,15 +174,15 @@ static int check_revived(const struct state *state, const struct table *table,
 static int check_dependents(const struct state *state, const struct table *table, version_t parent,
                             struct tg_errmsg *msg)
 {
-    const struct job *keeper = NULL;
+    const struct job *keeper = export_keeper(state, table, NULL);
     int err = check_precommitted(state, table, parent, msg);
 
     for (struct dependent d = {0}; err == 0 && dependents_next(state, table, &d);)
         if (d.kind == DEPENDENT_LOAD_JOB)
             err = check_load_job(table, d.job, parent, msg);
-        else if (d.kind == DEPENDENT_EXPORT && d.job->lake.keep_dropped_partitions)
-            keeper = d.job;
-    return err != 0 ? err : check_revived(state, table, keeper, parent, msg);
+    if (err == 0)
+        err = check_revived(state, table, keeper, parent, msg);
+    return err != 0 ? err : kept_check_restore(state, table, parent, msg);
 }
 
 static int check_limits(const struct state *state, const struct table *table, version_t parent,
@@ -352,7 +354,7 @@ int restore_dropped_partition(struct state *state, struct table *table, struct p
                        "drop it again; lower dynamic_partition.start first",
                        partition->name, table->name);
     int err = check_limits(state, table, table->committed, &result->msg);
-    if (err != 0)
+    if (err != 0 || (err = kept_check_recover(state, table, partition, &result->msg)) != 0)
         return err;
     commit_restore(state, table, table->committed, NULL, result);
     revive_partition(table, partition);
@@ -421,8 +423,10 @@ int apply_restore(struct state *state, const struct command_restore *command,
     restore_partitions(state, table, parent, result);
     const uint32_t schema_id = table->schema.id;
     table_restore_schema(table, parent);
-    if (table->schema.id != schema_id)
+    if (table->schema.id != schema_id) {
+        kept_note_schema(table);
         jobs_follow_schema(state, table);
+    }
     auto_increment_restored(table, parent);
     return 0;
 }

@@ -19,6 +19,21 @@ RECORD_DEFINE(recycled, RECYCLED_FIELDS, );
 RECORD_DEFINE(recycled_partition, RECYCLED_PARTITION_FIELDS, );
 RECORD_DEFINE(past_recycled, PAST_RECYCLED_FIELDS, );
 
+#define KEPT_COLUMN_FIELDS(F)                       \
+    F(UINT(uint32_t), id)                           \
+    F(CHARS(NAME_BYTES), name)                      \
+    F(RANGE(uint8_t, 1, TYPE_KIND_LAST), type.kind) \
+    F(UINT(uint8_t), type.precision)                \
+    F(UINT(uint8_t), type.scale)                    \
+    F(UINT(uint32_t), type.length)                  \
+    F(BOOL, is_instant)                             \
+    F(BOOL, is_reshaped)                            \
+    F(BOOL, is_dropped)                             \
+    F(UINT(version_t), since)
+RECORD_DEFINE(kept_column, KEPT_COLUMN_FIELDS, );
+RECORD_DEFINE(kept_range, KEPT_RANGE_FIELDS, );
+RECORD_DEFINE(kept_partitions, KEPT_PARTITIONS_FIELDS, );
+
 struct database *catalog_database(const struct catalog *catalog, const char *name)
 {
     struct database *found;
@@ -291,6 +306,7 @@ static void tablet_free(struct tablet *tablet)
 void table_strip(struct table *table)
 {
     partition_map_close(&table->partitions);
+    record_close(kept_partitions_record, &table->kept);
     free(table->recycled_partitions);
     free(table->past_recycled);
     free(table->truncations);
@@ -460,13 +476,22 @@ void table_measure_definition(struct table *table)
                               (table->comment != NULL ? strlen(table->comment) : 0);
 }
 
+static uint64_t kept_bytes(const struct kept_partitions *kept)
+{
+    uint64_t bytes = kept->column_count * sizeof *kept->columns;
+
+    for (uint32_t i = 0; i < kept->range_count; i++)
+        bytes += sizeof *kept->ranges + kept->ranges[i].keys.from.len + kept->ranges[i].keys.to.len;
+    return bytes;
+}
+
 uint64_t catalog_bytes(const struct catalog *catalog)
 {
     uint64_t bytes = HASH_CNT(hh_id, catalog->databases_by_id) * sizeof(struct database);
     for (const struct database *db = catalog->databases_by_id; db != NULL; db = db->hh_id.next)
         bytes += views_bytes(db) + db->expired_precommits.count * sizeof(struct expired_precommit);
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
-        bytes += sizeof *table + table->definition_bytes +
+        bytes += sizeof *table + table->definition_bytes + kept_bytes(&table->kept) +
                  table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times) +
                  table_retention_bytes(&table->retention) + partitions_bytes(&table->partitions) +
                  table->auto_range_count * sizeof *table->auto_ranges +

@@ -164,6 +164,32 @@ static inline bool is_recycled(const struct recycled *recycled)
     return recycled->dropped_us != 0;
 }
 
+#define KEPT_RANGE_FIELDS(F)                                 \
+    F(INLINE(partition_range), keys)                         \
+    F(UINT(partition_id), origin) /* see partition_origin */ \
+    F(UINT(version_t), dropped)
+RECORD_DECLARE(kept_range, KEPT_RANGE_FIELDS);
+
+/* A column as the files of partitions that were dropped at version `since` or later may have it. */
+struct kept_column {
+    uint32_t id;
+    char name[NAME_BYTES];
+    struct column_type type;
+    bool is_instant, is_reshaped;
+    bool is_dropped; /* so some of those files may lack it */
+    version_t since;
+};
+const struct record_layout *kept_column_record(void);
+enum { KEPT_COLUMNS_MAX = 8192 };
+
+/* The dropped partitions that exports keep. See apply/kept_partitions.h. Since feature level 4. */
+#define KEPT_PARTITIONS_FIELDS(F)                                                               \
+    F(UINT(uint64_t), location)    /* a hash of the export's; 0 if nothing is recorded */       \
+    F(UINT(version_t), final_drop) /* the last drop of a partition that cannot return */        \
+    F(LIST(RECORD(kept_range), range_count, PARTITION_RANGES_MAX), ranges) /* by their start */ \
+    F(LIST(RECORD(kept_column), column_count, KEPT_COLUMNS_MAX), columns)
+RECORD_DECLARE(kept_partitions, KEPT_PARTITIONS_FIELDS);
+
 struct table {
     table_id id;
     db_id db;
@@ -186,6 +212,7 @@ struct table {
     uint32_t past_recycled_count;
     struct past_recycled *past_recycled; /* oldest first; owned */
     struct partition_map partitions;     /* includes dropped ones that a stored version has */
+    struct kept_partitions kept;
     struct dynamic_properties dynamic;
     uint64_t dynamic_seq; /* incremented when `dynamic` changes */
     uint64_t created_us;

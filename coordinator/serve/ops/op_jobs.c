@@ -313,8 +313,12 @@ static int propose_job(struct op_call *call, struct tg_errmsg *msg)
                                       .job = call->draft.job, /* borrowed */
                                       .label_free_until = call->label_free_until}};
 
-    const int err =
+    int err =
         job_uses_node_identity(&call->draft.job) ? op_authorize(call, PRIV_ADMIN, "", "", msg) : 0;
+    if (err == 0 && call->draft.job.lake.is_database &&
+        call->draft.job.lake.keep_dropped_partitions)
+        err = state_require_level(op_state(call), FEATURE_KEPT_PARTITIONS,
+                                  "keep_dropped_partitions for a database", msg);
     call->request.done = on_applied;
     if (err == 0)
         op_submit(call, &command);
@@ -392,7 +396,10 @@ static void detach_export(struct job *job)
     job->failed = false;
     snprintf(job->reason, sizeof job->reason,
              "it was restored from a backup, and needs a location of its own; set one with ALTER "
-             "EXPORT ... TO");
+             "EXPORT ... TO%s",
+             job->lake.keep_dropped_partitions
+                 ? "; only the old location has the partitions that were dropped before the backup"
+                 : "");
 }
 
 static int bind_import(struct op_call *call, struct tg_errmsg *msg)

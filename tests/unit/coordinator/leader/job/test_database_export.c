@@ -224,7 +224,7 @@ static void test_statements_reach_all_tables(void **state)
     sql("PAUSE EXPORT e");
     commit_version();
     assert_null(task_of("t"));
-    expect("ALTER EXPORT e PROPERTIES ('keep_dropped_partitions' = 'true')", "only for one table");
+    expect("ALTER EXPORT e PROPERTIES ('skip_to_version' = '1')", "only when a table asks");
     sql("ALTER EXPORT e PROPERTIES ('write_mode' = 'merge-on-read')");
     sql("RESUME EXPORT e");
     finish(task_of(""));

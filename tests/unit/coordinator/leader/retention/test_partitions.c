@@ -329,6 +329,66 @@ static void test_precommit_keeps_only_its_own_partition(void **state)
     assert_result(plan_at(b.now_us), "p_20400228 p20400303");
 }
 
+static void keep_dropped_partitions(void)
+{
+    struct job_target target = {.table = table()->id, .name = "t"};
+    char location[] = "s3://b/t";
+    const struct command command = {
+        .type = COMMAND_LOAD_JOB_CREATE,
+        .job.job = {.kind = EXPORT_JOB,
+                    .db = table()->db,
+                    .name = "e",
+                    .target_count = 1,
+                    .targets = &target,
+                    .limits = {.batch_seconds = 1},
+                    .lake = {.location = location, .keep_dropped_partitions = true}}};
+
+    assert_int_equal(state_builder_apply(&b, &command), 0);
+}
+
+static void test_kept_partition_waits_for_an_open_load(void **state)
+{
+    (void)state;
+    create(TWO_DAYS, DYNAMIC(time_unit, DAY) DYNAMIC(start, 0) DYNAMIC(end, 0));
+    keep_dropped_partitions();
+    const struct apply_result load = begin("late");
+    assert_result(plan_at(b.now_us), "p_20400228 p_20400229");
+    assert_int_equal(state_builder_done(&b, load.txn, load.rowset, 1, 7), 0);
+    assert_int_equal(
+        apply_and_publish(&(struct command){.type = COMMAND_TXN_COMMIT, .finish.txn = load.txn}),
+        0);
+    assert_result(plan_at(b.now_us), "p_20400228 p_20400229");
+    state_builder_elapse(&b, DAY_MS / 12);
+    begin("next");
+    assert_result(plan_at(b.now_us), "p_20400229");
+    assert_int_equal(table()->kept.range_count, 1);
+}
+
+static void test_kept_ranges_do_not_grow_with_time(void **state)
+{
+    (void)state;
+    create("", DYNAMIC(time_unit, DAY) DYNAMIC(start, 0) DYNAMIC(end, 0));
+    keep_dropped_partitions();
+    uint64_t job = b.state.jobs.list[0].id; /* stopped, so that it holds no version */
+    const struct command stop = {.type = COMMAND_LOAD_JOB_CONTROL,
+                                 .job_control = {.state = JOB_STOPPED, .count = 1, .jobs = &job}};
+
+    assert_int_equal(state_builder_apply(&b, &stop), 0);
+    for (int day = 1; day <= 9; day++) {
+        char name[NAME_BYTES];
+
+        snprintf(name, sizeof name, "p204003%02d", day);
+        pass_days(1, 1);
+        assert_result(plan_at(b.now_us), name);
+        clean(0);
+        const txn_id txn = precommit(name, 1u << (table()->tablet_count - 1));
+        assert_int_equal(
+            apply_and_publish(&(struct command){.type = COMMAND_TXN_COMMIT, .finish.txn = txn}), 0);
+    }
+    assert_int_equal(table()->kept.range_count, 2);
+    assert_int_equal(table()->kept.column_count, 1);
+}
+
 static void test_alter_overtakes_plan(void **state)
 {
     struct command alter = {.type = COMMAND_ALTER_TABLE, .alter_table = {.db = "d", .table = "t"}};
@@ -356,6 +416,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_clock_jump_drops_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_precommit_keeps_only_its_own_partition, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_kept_partition_waits_for_an_open_load, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_kept_ranges_do_not_grow_with_time, setup, teardown),
         cmocka_unit_test_setup_teardown(test_alter_overtakes_plan, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

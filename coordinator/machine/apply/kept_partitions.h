@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Records the dropped partitions that an export keeps, and refuses the statements after which that
+ * export could not continue. See docs/internals/export.md#savepoints-and-dropped-partitions.
+ *
+ * The checks return 0, or TG_REFUSED with a message. Below FEATURE_KEPT_PARTITIONS, nothing is
+ * recorded or refused. */
+#ifndef TG_COORDINATOR_MACHINE_APPLY_KEPT_PARTITIONS_H
+#define TG_COORDINATOR_MACHINE_APPLY_KEPT_PARTITIONS_H
+
+#include "coordinator/machine/apply/apply.h"
+
+/* ---- Recording ---- */
+
+/* Starts, continues or ends the record of a table, after a job of any kind was added or altered.
+ * `is_upgraded` says that the job may have kept partitions at an earlier level. */
+void kept_start(struct state *state, const struct job *job, bool is_upgraded);
+/* Call after committing the drop of each partition i with dropped[i]. Only those with has_rows[i]
+ * leave files. */
+void kept_note_drop(struct table *table, const bool *dropped, const bool *has_rows);
+/* Call after table_set_schema. */
+void kept_note_schema(struct table *table);
+
+/* ---- Queries ---- */
+
+/* Whether an export has, or is going to have, rows of partitions that the table lacks. */
+bool kept_has_rows(const struct state *state, const struct table *table);
+/* The ranges of those partitions. The caller closes the result with record_close. */
+struct partition_ranges kept_ranges(const struct state *state, const struct table *table);
+/* The version that a table job must hold in order to keep dropped partitions. */
+version_t kept_needed_version(const struct table *table, const struct job *job);
+
+/* ---- Checks ---- */
+
+/* Refuses a partition of a keyed table that overlaps `ranges`, which are from kept_ranges. */
+int kept_check_partition(const struct state *state, const struct table *table,
+                         const struct partition_ranges *ranges, const struct partition *partition,
+                         struct tg_errmsg *msg);
+int kept_check_recover(const struct state *state, const struct table *table,
+                       const struct partition *partition, struct tg_errmsg *msg);
+int kept_check_alter(const struct state *state, const struct table *table,
+                     const struct schema *draft, struct tg_errmsg *msg);
+int kept_check_restore(const struct state *state, const struct table *table, version_t parent,
+                       struct tg_errmsg *msg);
+/* Checks that a job can stop keeping dropped partitions. Accepts a job of any kind. */
+int kept_check_disable(const struct state *state, const struct job *job, struct tg_errmsg *msg);
+
+#endif
