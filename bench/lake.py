@@ -25,7 +25,7 @@ from analytics import COLUMNS, Cluster, report, request
 FULL_ROWS = 10_000_000
 LAG_SECONDS = 70  # over 32 rounds, so one of them merges small files
 LAG_LOADS_PER_S, LAG_LOAD_ROWS = 10, 1000
-CYCLE_ROUNDS = 5  # a round and its rest; see EXPORT_REST_FACTOR
+BESIDE_ROUNDS = 5  # how long the loads beside an export last, in lengths of its first round
 LIST_ELEMENTS, LIST_ROUNDS = 384, 7
 LOAD_PAIRS, BESIDE_PAIRS, CLIENTS = 21, 3, 2
 
@@ -261,7 +261,7 @@ def rewrites(lake):
 
 
 def beside(lake):
-    """Clients load as fast as they can into the exported table, for one round and the rest after it.
+    """Clients load as fast as they can into the exported table, during its first round and later.
 
     The same load without an export follows, and is counted over the same two periods."""
     rows, backlog_rows = lake.rows // 100, lake.rows // 10
@@ -288,13 +288,13 @@ def beside(lake):
                 if round_s is None:
                     lake.wait_exported(table, 1)
                     round_s = time.monotonic() - began
-                time.sleep(max(began + CYCLE_ROUNDS * round_s - time.monotonic(), 0))
+                time.sleep(max(began + BESIDE_ROUNDS * round_s - time.monotonic(), 0))
             finally:
                 stop.set()
         for done in clients:
             done.result()
         lake.drop(table)
-        periods = round_s, CYCLE_ROUNDS * round_s
+        periods = round_s, BESIDE_ROUNDS * round_s
         return round_s, *(rows * sum(at <= s for at in ended) / s for s in periods)
 
     shared, alone = [], []

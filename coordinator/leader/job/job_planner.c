@@ -261,6 +261,16 @@ static uint64_t check_period_ms(const struct job_view *view, const struct job *j
     return longest_ms - scatter(job) % (longest_ms / 4);
 }
 
+/* Estimates how much of a round's time went into rewriting files, by their share of its bytes. Only
+ * that time earns a rest: waiting lets one rewrite cover more changes, but new rows only pile up. */
+static uint64_t rewriting_ms(const struct export_progress *round, uint64_t took_ms)
+{
+    if (round->bytes_rewritten == 0)
+        return 0;
+    return (uint64_t)((unsigned __int128)took_ms * round->bytes_rewritten /
+                      MAX(round->bytes_written, round->bytes_rewritten));
+}
+
 /* A round that failed may have committed earlier versions. One that is done may still have an
  * error, about lost rows. */
 static void finish_round(const struct job_view *view, struct job_planner *planner,
@@ -281,8 +291,8 @@ static void finish_round(const struct job_view *view, struct job_planner *planne
     planner->round.hard_failures = 0;
     slot->task = 0;
     slot->failures = 0;
-    uint64_t rested_ms =
-        MAX(planner->round.rested_ms, slot->started_ms) + (1 + EXPORT_REST_FACTOR) * took_ms;
+    uint64_t rested_ms = MAX(planner->round.rested_ms, slot->started_ms) +
+                         (1 + EXPORT_REST_FACTOR) * rewriting_ms(&reply->exported, took_ms);
     if (job->lake.is_database || job->lake.is_table_job) /* all its other tables would wait too */
         rested_ms = MIN(rested_ms, view->now_ms + job->limits.batch_seconds * 1000);
     planner->round.rested_ms = rested_ms;

@@ -13,8 +13,8 @@
 enum {
     JOB_ATTEMPTS_MAX = 20,
     JOB_PROBE_SLOT = JOB_TASKS_MAX,
-    EXPORT_REST_FACTOR = 4, /* an export rests this many times as long as its rounds take */
-    /* Rest that may be postponed, so that an occasional merge does not delay the next rows. */
+    EXPORT_REST_FACTOR = 4, /* an export rests this many times as long as it rewrites files */
+    /* Rest that may be postponed, so that an occasional rewrite does not delay the next rows. */
     EXPORT_POSTPONED_REST_MS = 10000,
     /* Writes of a consistent set and of names in a catalog have no condition, so a late request of an
      * earlier task could undo them. They are checked once more after this time. */

@@ -69,14 +69,19 @@ static void test_export_rounds_are_scheduled(void **state)
     assert_int_equal(call->order.lake.progress.number, 1);
     commit_version();
     fake_clock_advance_ms(&f.scene.clock, 5000);
-    end_round(call, 2, 1);
+    answer(call, (struct msg_task_reply){
+                     .outcome = TASK_DONE,
+                     .exported = {
+                         .number = 2, .version = 1, .bytes_written = 100, .bytes_rewritten = 100}});
     assert_int_equal(retention()->holds[0].version, 1);
     expect("SHOW TIMELINE FROM t ACTION 'export'", "[[1,export,COMPLETED");
     assert_int_equal(calls_after(9000), 0); /* it rests, but postpones 10 of the 20 s */
     assert_int_equal(calls_after(1000), 1);
     call = take(TASK_LOAD);
     fake_clock_advance_ms(&f.scene.clock, 5000);
-    answer(call, (struct msg_task_reply){.outcome = TASK_DONE, .due_in_ms = 1});
+    answer(call, (struct msg_task_reply){.outcome = TASK_DONE,
+                                         .exported = {.bytes_written = 100, .bytes_rewritten = 100},
+                                         .due_in_ms = 1});
     assert_int_equal(calls_after(19000), 0); /* it cannot postpone more */
     assert_int_equal(calls_after(1000), 1);
     end_round(take(TASK_LOAD), 3, 2);
@@ -129,6 +134,33 @@ static void test_idle_export_is_checked(void **state)
     assert_int_equal(calls_after(16 * 10000), 1);
     end_round(take(TASK_LOAD), 1, 0);
     commit_version();
+    assert_int_equal(calls_after(1000), 1);
+}
+
+static void test_export_rests_only_for_rewriting(void **state)
+{
+    (void)state;
+    end_round(start_export(), 1, 0);
+    commit_version();
+    assert_int_equal(calls_after(10000), 1);
+
+    struct call *call = take(TASK_LOAD);
+    const unsigned calls = f.call_count;
+    commit_version();
+    fake_clock_advance_ms(&f.scene.clock, 20000);
+    end_round(call, 2, 1);
+    run();
+    assert_int_equal(f.call_count, calls + 1);
+
+    /* 10 s of rewriting earn 40 s, of which 10 were spent on new rows and 10 are postponed. */
+    call = take(TASK_LOAD);
+    commit_version();
+    fake_clock_advance_ms(&f.scene.clock, 20000);
+    answer(call, (struct msg_task_reply){
+                     .outcome = TASK_DONE,
+                     .exported = {
+                         .number = 3, .version = 2, .bytes_written = 100, .bytes_rewritten = 50}});
+    assert_int_equal(calls_after(19000), 0);
     assert_int_equal(calls_after(1000), 1);
 }
 
@@ -396,6 +428,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_export_rounds_are_scheduled, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_export_rests_only_for_rewriting, setup, teardown),
         cmocka_unit_test_setup_teardown(test_export_is_fenced, setup, teardown),
         cmocka_unit_test_setup_teardown(test_hard_failures_are_retried, setup, teardown),
         cmocka_unit_test_setup_teardown(test_idle_export_is_checked, setup, teardown),
