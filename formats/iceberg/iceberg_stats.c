@@ -61,17 +61,25 @@ static void set_bytes(struct iceberg_bound *bound, struct slice value)
         memcpy(bound->bytes, value.data, value.len);
 }
 
-static void add_bytes(struct iceberg_stats *s, struct slice value)
+/* Like slice_compare, but decides most cases by the first byte, without a call. */
+static inline int compare_to_bound(struct slice value, const struct iceberg_bound *bound)
+{
+    if (value.len > 0 && bound->len > 0 && value.data[0] != bound->bytes[0])
+        return value.data[0] - bound->bytes[0];
+    return slice_compare(value, bytes_of(bound));
+}
+
+static inline void add_bytes(struct iceberg_stats *s, struct slice value)
 {
     value.len = MIN(value.len, sizeof s->lower.bytes);
-    if (!s->has_values || slice_compare(value, bytes_of(&s->lower)) < 0)
+    if (!s->has_values || compare_to_bound(value, &s->lower) < 0)
         set_bytes(&s->lower, value);
-    if (!s->has_values || slice_compare(value, bytes_of(&s->upper)) > 0)
+    if (!s->has_values || compare_to_bound(value, &s->upper) > 0)
         set_bytes(&s->upper, value);
     s->has_values = true;
 }
 
-static __int128 stored_integer(const struct vector *column, uint32_t row)
+static inline __int128 stored_integer(const struct vector *column, uint32_t row)
 {
     switch (column->width) {
     case 1:
@@ -111,13 +119,58 @@ static void add_instant(struct iceberg_stats *s, const struct vector *column, ui
     add_integer(s, us);
 }
 
+/* A loop for each width, which the compiler vectorizes. */
+#define ADD_INTEGERS(s, column, integer, begin, end)              \
+    do {                                                          \
+        const integer *values = (const integer *)(column)->fixed; \
+        integer lower = values[begin], upper = lower;             \
+        for (size_t row = (begin); row < (end); row++) {          \
+            lower = MIN(lower, values[row]);                      \
+            upper = MAX(upper, values[row]);                      \
+        }                                                         \
+        add_integer(s, lower);                                    \
+        add_integer(s, upper);                                    \
+    } while (0)
+
+/* Adds the stored values of one or more rows, none of which is NULL. */
+static void add_integers(struct iceberg_stats *s, const struct vector *column, size_t begin,
+                         size_t end)
+{
+    if (column->width == 1)
+        ADD_INTEGERS(s, column, int8_t, begin, end);
+    else if (column->width == 2)
+        ADD_INTEGERS(s, column, int16_t, begin, end);
+    else if (column->width == 4)
+        ADD_INTEGERS(s, column, int32_t, begin, end);
+    else if (column->width == 8)
+        ADD_INTEGERS(s, column, int64_t, begin, end);
+    else
+        ADD_INTEGERS(s, column, __int128, begin, end);
+}
+
+static bool is_ascii(const struct vector *column, uint32_t begin, uint32_t end)
+{
+    const size_t from = begin > 0 ? column->ends[begin - 1] : 0;
+    const size_t to = end > 0 ? column->ends[end - 1] : 0;
+    uint8_t bits = 0;
+
+    for (size_t i = from; i < to; i++)
+        bits |= column->bytes[i];
+    return bits < 0x80;
+}
+
 void iceberg_stats_add(struct iceberg_stats *s, const struct vector *column,
                        const struct time_zone *zone, uint32_t begin, uint32_t rows)
 {
     const enum order order = order_of(column->type);
+    const bool may_be_invalid = order == ORDER_BYTES && column->type.kind != TYPE_VARBINARY &&
+                                !is_ascii(column, begin, begin + rows);
+    const bool is_dense = order == ORDER_INTEGER && zone == NULL && !column->has_nulls && rows > 0;
     struct iceberg_stats stored = {0};
 
-    for (uint32_t row = begin; row < begin + rows; row++) {
+    if (is_dense)
+        add_integers(&stored, column, begin, begin + rows);
+    for (uint32_t row = begin; !is_dense && row < begin + rows; row++) {
         if (vector_is_null(column, row)) {
             s->nulls++;
         } else if (zone != NULL) {
@@ -131,7 +184,7 @@ void iceberg_stats_add(struct iceberg_stats *s, const struct vector *column,
             const struct slice value = vector_bytes(column, row);
 
             /* The Arrow writer replaces invalid bytes. */
-            if (column->type.kind != TYPE_VARBINARY && !utf8_valid(value.data, value.len))
+            if (may_be_invalid && !utf8_valid(value.data, value.len))
                 s->is_unordered = true;
             add_bytes(s, value);
         }

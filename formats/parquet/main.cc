@@ -4,6 +4,7 @@
  * Its input may be hostile, so the process is assumed to be taken over. Before it reads a byte, it gives up
  * everything but reading its standard input, writing its outputs and allocating limited memory. Its output is
  * checked like a client's, and counts only if it exits with status 0. */
+#include <arrow/array/array_binary.h>
 #include <arrow/array/concatenate.h>
 #include <arrow/buffer.h>
 #include <arrow/extension_type.h>
@@ -50,6 +51,8 @@ constexpr int64_t BATCH_ROWS = 1024, BATCH_BYTES = 2 << 20;
 constexpr int64_t REPEATED_BYTES = 8 << 20; /* of a batch that repeats the longest values */
 constexpr int64_t REPEATED_ROWS_MIN = 32;   /* because those values may also be rare */
 constexpr int64_t GROUP_ROWS = 1 << 20, GROUP_BYTES = 64 << 20; /* a row group is held in memory */
+constexpr int64_t SAMPLE_ROWS = 16384, SAMPLE_BYTES = 2 << 20;  /* for choosing encodings */
+constexpr int64_t ARRAY_BYTES = 512; /* what Arrow allocates to describe a column of a batch */
 
 /* ---- Memory ---- */
 
@@ -405,32 +408,101 @@ struct arrow_sink {
     }
 };
 
+/* Appends a hash of each value, up to SAMPLE_ROWS in all. Skips NULLs, booleans and nested values. */
+static void hash_values(const arrow::Array &column, std::vector<size_t> &hashes)
+{
+    const int64_t width = column.type()->byte_width();
+    const auto *strings = dynamic_cast<const arrow::BinaryArray *>(&column);
+    const std::hash<std::string_view> hash;
+
+    for (int64_t row = 0; row < column.length() && std::ssize(hashes) < SAMPLE_ROWS; row++) {
+        if (column.IsNull(row))
+            continue;
+        if (strings != nullptr)
+            hashes.push_back(hash(strings->GetView(row)));
+        else if (width > 0)
+            hashes.push_back(hash(std::string_view(
+                column.data()->GetValues<char>(1, (column.offset() + row) * width), width)));
+    }
+}
+
+/* Whether a column has many distinct values, and the second half of the sample adds nearly as many
+ * as the first. Its dictionary would then cost much time, and make the file larger. */
+static bool keeps_adding_values(const arrow::RecordBatchVector &sample, int column)
+{
+    std::vector<size_t> hashes;
+    size_t added[2] = {};
+
+    for (const auto &batch : sample)
+        hash_values(*batch->column(column), hashes);
+    std::vector<bool> seen(64 * hashes.size()); /* so under 1 % of the values collide */
+
+    for (size_t i = 0; i < hashes.size(); i++) {
+        added[2 * i / hashes.size()] += !seen[hashes[i] % seen.size()];
+        seen[hashes[i] % seen.size()] = true;
+    }
+    return 16 * added[1] > hashes.size() && 4 * added[1] > 3 * added[0];
+}
+
+/* Holds the first rows back as a sample, because libparquet needs the encodings in advance. Writes
+ * only PLAIN and dictionaries, which every reader supports. */
 struct parquet_sink {
+    std::shared_ptr<arrow::Schema> schema;
+    arrow::RecordBatchVector sample;
+    int64_t sample_rows = 0, sample_bytes = 0;
     /* Never destroyed, because that would write a footer after a failure. */
     parquet::arrow::FileWriter *writer = nullptr;
     int64_t group_bytes = 0;
 
-    Status open(std::shared_ptr<arrow::Schema> schema)
+    Status open(std::shared_ptr<arrow::Schema> next)
     {
-        if (writer != nullptr)
-            return writer->schema()->Equals(*schema, true)
-                       ? Status::OK()
-                       : Status::Invalid("the files differ in their schemas");
-        const auto properties = parquet::WriterProperties::Builder()
-                                    .compression(arrow::Compression::ZSTD)
-                                    ->enable_page_checksum()
-                                    ->enable_store_decimal_as_integer() /* as Iceberg requires */
-                                    ->max_row_group_length(GROUP_ROWS)
-                                    ->build();
-        ARROW_ASSIGN_OR_RAISE(auto opened,
-                              parquet::arrow::FileWriter::Open(
-                                  *schema, arrow::default_memory_pool(),
-                                  std::make_shared<arrow::io::StdoutStream>(), properties));
-        writer = opened.release();
+        if (schema != nullptr && !schema->Equals(*next, true))
+            return Status::Invalid("the files differ in their schemas");
+        schema = next;
         return Status::OK();
     }
 
     Status add(const arrow::RecordBatch &batch)
+    {
+        if (writer != nullptr)
+            return write(batch);
+        sample.push_back(batch.Slice(0));
+        sample_rows += batch.num_rows();
+        sample_bytes += arrow::util::TotalBufferSize(batch) + batch.num_columns() * ARRAY_BYTES;
+        return sample_rows < SAMPLE_ROWS && sample_bytes < SAMPLE_BYTES ? Status::OK() : start();
+    }
+
+    Status close()
+    {
+        if (writer == nullptr)
+            ARROW_RETURN_NOT_OK(start());
+        return writer->Close();
+    }
+
+    /* Opens the writer, and writes the sample. */
+    Status start()
+    {
+        parquet::WriterProperties::Builder properties;
+
+        properties.compression(arrow::Compression::ZSTD)
+            ->enable_page_checksum()
+            ->enable_store_decimal_as_integer() /* as Iceberg requires */
+            ->max_row_group_length(GROUP_ROWS);
+        for (int i = 0; i < schema->num_fields(); i++)
+            if (keeps_adding_values(sample, i))
+                properties.disable_dictionary(schema->field(i)->name());
+        ARROW_ASSIGN_OR_RAISE(auto opened,
+                              parquet::arrow::FileWriter::Open(
+                                  *schema, arrow::default_memory_pool(),
+                                  std::make_shared<arrow::io::StdoutStream>(), properties.build()));
+        writer = opened.release();
+        for (const auto &batch : sample)
+            ARROW_RETURN_NOT_OK(write(*batch));
+        sample.clear();
+        return Status::OK();
+    }
+
+    Status write(const arrow::RecordBatch &batch)
     {
         if (group_bytes >= GROUP_BYTES && batch.num_rows() > 0) {
             group_bytes = 0;
@@ -536,7 +608,7 @@ static Status run_write()
     }
     if (getchar() != EOF)
         return Status::Invalid("the input continues after the end of the Arrow stream");
-    return sink.writer->Close();
+    return sink.close();
 }
 
 static Status run_merge()
@@ -559,9 +631,9 @@ static Status run_merge()
         omitted = size < 0 ? bytes : nullptr;
         has_omitted |= size < 0;
     }
-    if (sink.writer == nullptr)
+    if (sink.schema == nullptr)
         return Status::Invalid("there are no files");
-    ARROW_RETURN_NOT_OK(sink.writer->Close());
+    ARROW_RETURN_NOT_OK(sink.close());
     if (has_omitted)
         print_statistics(*sink.writer->metadata());
     return Status::OK();
@@ -584,12 +656,11 @@ int main(int argc, char **argv)
     has_parent = argc == 3;
     setenv("ARROW_DEFAULT_MEMORY_POOL", "system", 1); /* the others reserve more than they use */
     setvbuf(stdout, output, _IOFBF, sizeof output);
-    if (mode == "read") {
+    if (mode == "read")
         file = arrow::io::ReadableFile::Open(STDIN_FILENO); /* this needs fstat */
-        /* Reuses the buffers of pages, instead of faulting them in for every row group. */
-        mallopt(M_MMAP_THRESHOLD, CONVERTER_MEMORY_MIN / 2);
-        mallopt(M_TRIM_THRESHOLD, CONVERTER_MEMORY_MIN);
-    }
+    /* Reuses the buffers of pages, instead of faulting them in for every row group. */
+    mallopt(M_MMAP_THRESHOLD, CONVERTER_MEMORY_MIN / 2);
+    mallopt(M_TRIM_THRESHOLD, CONVERTER_MEMORY_MIN);
     if (!confine(has_parent ? strtoull(argv[2], nullptr, 10) : rlim_t{CONVERTER_MEMORY_MAX})) {
         perror("could not enter the sandbox, which needs seccomp");
         return CONVERTER_EXIT_NO_SANDBOX;

@@ -330,6 +330,20 @@ static size_t row_bytes(const struct reader *r, const struct input *input)
     return bytes;
 }
 
+/* Copies values into reserved space, up to the first NULL. Returns how many. `out` has no NULLs.
+ * `width` is that of `out`, as a constant, so that each copy is one instruction. */
+static inline uint32_t copy_fixed(struct vector *out, size_t width, uint32_t column,
+                                  const struct pick *picks, uint32_t count)
+{
+    uint8_t *to = out->fixed + out->rows * width;
+    uint32_t i = 0;
+
+    for (; i < count && !vector_is_null(&picks[i].vectors[column], picks[i].row); i++)
+        memcpy(to + i * width, picks[i].vectors[column].fixed + picks[i].row * width, width);
+    out->rows += i;
+    return i;
+}
+
 static int copy_column(struct vector *out, uint32_t column, const struct pick *picks,
                        uint32_t count)
 {
@@ -338,7 +352,12 @@ static int copy_column(struct vector *out, uint32_t column, const struct pick *p
     for (uint32_t i = 0; out->width == 0 && i < count; i++)
         bytes += vector_bytes(&picks[i].vectors[column], picks[i].row).len;
     int err = vector_reserve(out, count, bytes);
-    for (uint32_t i = 0; i < count && err == 0; i++) {
+    const uint32_t copied = err != 0 || out->has_nulls ? 0
+                            : out->width == 8          ? copy_fixed(out, 8, column, picks, count)
+                            : out->width == 4          ? copy_fixed(out, 4, column, picks, count)
+                            : out->width == 1          ? copy_fixed(out, 1, column, picks, count)
+                                                       : 0;
+    for (uint32_t i = copied; i < count && err == 0; i++) {
         const struct vector *from = &picks[i].vectors[column];
 
         if (vector_is_null(from, picks[i].row)) {

@@ -307,6 +307,22 @@ def test_sandbox(cluster, programs):
         tide.wait_until("it ends with the server", lambda: not tide.is_running(pid))
 
 
+@pytest.mark.parametrize("rows", [5000, 40000])  # within the sample, and beyond it
+def test_only_repeated_values_get_a_dictionary(rows):
+    values = {
+        "ascending": [n // 4 for n in range(rows)],
+        "names": [f"name {n}" if n % 3 else None for n in range(rows)],
+        "days": [n % 1000 for n in range(rows)],
+        "modes": [f"mode {n % 7}" for n in range(rows)],
+    }
+    table = pa.Table.from_batches(pa.table(values).to_batches(1000))
+    written = subprocess.check_output([CONVERTER, "write"], input=stream(table))
+    file = pq.ParquetFile(io.BytesIO(written))
+    chunks = map(file.metadata.row_group(0).column, range(len(values)))
+    assert [c.path_in_schema for c in chunks if c.has_dictionary_page] == ["days", "modes"]
+    assert file.read() == table
+
+
 def test_merge_keeps_field_ids_and_required_flags():
     def field(name, kind, number, nullable=True):
         return pa.field(name, kind, nullable, {"PARQUET:field_id": str(number)})
