@@ -11,14 +11,16 @@ import select
 import socket
 import socketserver
 import threading
+import time
 
 import tide
 
-REQUEST_LINE = re.compile(rb"(GET|PUT|POST) /\S* HTTP/1\.1\r\n")
+REQUEST_LINE = re.compile(rb"(GET|PUT|POST|DELETE) /\S* HTTP/1\.1\r\n")
 
 
 class LossyProxy(socketserver.ThreadingTCPServer):
     daemon_threads = True
+    request_queue_size = 64
 
     def __init__(self, upstream):
         super().__init__(("127.0.0.1", 0), Relay)
@@ -26,6 +28,8 @@ class LossyProxy(socketserver.ThreadingTCPServer):
         self.address = f"127.0.0.1:{self.server_address[1]}"
         self.faults = []  # (text, bytes of the request to pass, edit of the response)
         self.requests = []  # their headers
+        self.delay_s = 0  # of each request
+        self.received = []  # the sizes of the pieces of all responses
         self.is_down = False  # closes each connection at its next request
         threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
 
@@ -50,6 +54,7 @@ class LossyProxy(socketserver.ThreadingTCPServer):
 
     def take_fault(self, header):
         self.requests.append(header)
+        time.sleep(self.delay_s)
         if self.is_down:
             return 0, None
         for fault in self.faults:
@@ -73,6 +78,7 @@ class Relay(socketserver.BaseRequestHandler):
             if not (data := source.recv(1 << 20)):
                 return
             if source is server:
+                self.server.received.append(len(data))
                 client.sendall(edit(data) if edit else data)
                 if edit:
                     return
