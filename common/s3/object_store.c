@@ -7,11 +7,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <pthread.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/memory_account.h"
 #include "common/base/whole_file.h"
 #include "common/s3/object_cache.h"
 #include "common/s3/object_client.h"
@@ -23,15 +25,38 @@ enum { NAME_BYTES_MAX = 128 };
 /* Other users' engines read the files. The allowed folder's own mode decides who gets that far. */
 enum { FILE_MODE = 0644, FOLDER_MODE = 0755 };
 
+enum {
+    UPLOADS_MAX = 8,          /* in the background, for one store */
+    PROCESS_UPLOADS_MAX = 64, /* for all stores */
+    UPLOAD_SPARE_SIXTEENTHS = 8,
+    /* Another connection costs more than it saves for this many objects below this size. */
+    FEW_OBJECTS = 8,
+    SMALL_OBJECT_BYTES = 1024 * 1024
+};
+
+static atomic_uint upload_stores; /* in this process */
+
+/* A slot for background uploads. Its thread writes only the members after `name`. */
+struct upload {
+    struct object_store *store; /* with a connection of its own; NULL until first used */
+    pthread_t thread;
+    bool is_started; /* and not yet joined */
+    char name[NAME_BYTES_MAX + 1];
+    uint8_t *bytes;
+    size_t len; /* charged to the budget */
+    int err;
+    struct tg_errmsg msg;
+};
+
 struct object_store {
     char url[EXPORT_LOCATION_BYTES];
     char object[EXPORT_LOCATION_BYTES + NAME_BYTES_MAX + 1];
     struct object_client *client; /* NULL for a folder */
     size_t root_len;              /* of the part of `url` that ends with the allowed folder */
-    const atomic_bool *stop;
-    const char *endpoint;
-    struct object_cache *cache;
-    bool (*is_cached)(const char *name);
+    struct object_store_options options;
+    uint64_t added;                     /* calls of object_store_start_add */
+    struct upload uploads[UPLOADS_MAX]; /* used in turn */
+    const struct upload *failed;        /* the first that did, or NULL */
 };
 
 /* Valid until the next call. */
@@ -95,7 +120,7 @@ static int open_folder(struct object_store *s, const char *name, bool create, in
     char path[sizeof s->object], *rest;
 
     *fd = -1;
-    if (s->stop != NULL && atomic_load(s->stop))
+    if (s->options.s3.stop != NULL && atomic_load(s->options.s3.stop))
         return ECANCELED;
     snprintf(path, sizeof path, "%s", url_of(s, name));
     *strrchr(path, '/') = '\0';
@@ -211,12 +236,13 @@ static int find_root(struct object_store *s, const char *folders, struct tg_errm
 
 static bool uses_cache(const struct object_store *s, const char *name)
 {
-    return s->client != NULL && s->cache != NULL && s->is_cached(name);
+    return s->client != NULL && s->options.cache != NULL && s->options.is_cached(name);
 }
 
 static struct object_cache_key key_of(struct object_store *s, const char *name)
 {
-    return (struct object_cache_key){.endpoint = s->endpoint, .url = url_of(s, name)};
+    return (struct object_cache_key){.endpoint = s->options.s3.settings.endpoint,
+                                     .url = url_of(s, name)};
 }
 
 /* Replaces `out` with the cached copy. Returns whether the server still has the same bytes. */
@@ -224,7 +250,7 @@ static bool read_cached(struct object_store *s, const char *name, size_t max, st
 {
     char etag[OBJECT_VERSION_BYTES];
 
-    return object_cache_get(s->cache, key_of(s, name), max, out, etag) &&
+    return object_cache_get(s->options.cache, key_of(s, name), max, out, etag) &&
            strcmp(object_etag(s->client, url_of(s, name)), etag) == 0;
 }
 
@@ -235,7 +261,93 @@ static void cache_added(struct object_store *s, const char *name, struct slice b
     const char *etag = bytes.len > OBJECT_PART_BYTES ? object_etag(s->client, url_of(s, name))
                                                      : object_last_etag(s->client);
 
-    object_cache_put(s->cache, key_of(s, name), bytes, etag);
+    object_cache_put(s->options.cache, key_of(s, name), bytes, etag);
+}
+
+/* ---- Background uploads ----
+ *
+ * The copy of an object is charged to the budget, not to the caller's account, and its thread frees
+ * it. A caller that lacks memory therefore waits for its uploads as for any other request. */
+
+static void free_copy(struct upload *u)
+{
+    free(u->bytes);
+    memory_budget_release(u->store->options.memory, u->len);
+}
+
+static void *run_upload(void *data)
+{
+    struct upload *u = data;
+
+    u->err = object_store_add(u->store, u->name, slice_of(u->bytes, u->len), &u->msg);
+    free_copy(u);
+    return NULL;
+}
+
+static void close_slot(struct upload *u)
+{
+    object_store_close(u->store);
+    u->store = NULL;
+    atomic_fetch_sub(&upload_stores, 1);
+}
+
+/* Returns false if the process cannot spare a connection, the memory or a thread. */
+static bool start_upload(struct object_store *s, struct upload *u, const char *name,
+                         struct slice bytes)
+{
+    TG_CHECK(!u->is_started && strlen(name) <= NAME_BYTES_MAX);
+    if (u->store == NULL && (atomic_fetch_add(&upload_stores, 1) >= PROCESS_UPLOADS_MAX ||
+                             object_store_open(&s->options, &u->store, &u->msg) != 0))
+        close_slot(u);
+    if (u->store == NULL || memory_budget_is_contended(s->options.memory) ||
+        !memory_budget_charge_leaving(s->options.memory, bytes.len, UPLOAD_SPARE_SIXTEENTHS))
+        return false;
+    struct memory_account *account = memory_account_enter(NULL);
+
+    snprintf(u->name, sizeof u->name, "%s", name);
+    u->len = bytes.len;
+    u->bytes = malloc(bytes.len);
+    if (u->bytes != NULL) {
+        memcpy(u->bytes, bytes.data, bytes.len);
+        u->is_started = pthread_create(&u->thread, NULL, run_upload, u) == 0;
+    }
+    if (!u->is_started)
+        free_copy(u);
+    memory_account_enter(account);
+    return u->is_started;
+}
+
+/* Waits for the upload of `name`, or for all if that is NULL. Returns the store's first failure. */
+static int wait_uploaded(struct object_store *s, const char *name, struct tg_errmsg *msg)
+{
+    for (struct upload *u = s->uploads; u < s->uploads + UPLOADS_MAX; u++) {
+        if (!u->is_started || (name != NULL && strcmp(u->name, name) != 0))
+            continue;
+        pthread_join(u->thread, NULL);
+        u->is_started = false;
+        if (u->err != 0 && s->failed == NULL)
+            s->failed = u;
+    }
+    if (s->failed != NULL && msg != NULL)
+        *msg = s->failed->msg;
+    return s->failed != NULL ? s->failed->err : 0;
+}
+
+int object_store_start_add(struct object_store *s, const char *name, struct slice bytes,
+                           struct tg_errmsg *msg)
+{
+    struct upload *u = &s->uploads[s->added++ % UPLOADS_MAX];
+    const bool is_worthwhile = bytes.len >= (s->added > FEW_OBJECTS ? 1 : SMALL_OBJECT_BYTES);
+    const int err = wait_uploaded(s, u->name, msg);
+
+    if (err != 0 || (is_worthwhile && start_upload(s, u, name, bytes)))
+        return err;
+    return object_store_add(s, name, bytes, msg);
+}
+
+int object_store_flush(struct object_store *s, struct tg_errmsg *msg)
+{
+    return wait_uploaded(s, NULL, msg);
 }
 
 /* ---- Both kinds ---- */
@@ -246,10 +358,7 @@ int object_store_open(const struct object_store_options *options, struct object_
     struct object_store *s = *store = tg_must_calloc(1, sizeof *s);
     const int err = export_location_parse(options->location, s->url, msg);
 
-    s->stop = options->s3.stop;
-    s->endpoint = options->s3.settings.endpoint;
-    s->cache = options->cache;
-    s->is_cached = options->is_cached;
+    s->options = *options;
     if (err != 0)
         return err;
     return strncmp(s->url, FILE_SCHEME, strlen(FILE_SCHEME)) == 0
@@ -259,8 +368,13 @@ int object_store_open(const struct object_store_options *options, struct object_
 
 void object_store_close(struct object_store *s)
 {
-    if (s != NULL)
-        object_client_close(s->client);
+    if (s == NULL)
+        return;
+    (void)object_store_flush(s, NULL);
+    for (struct upload *u = s->uploads; u < s->uploads + UPLOADS_MAX; u++)
+        if (u->store != NULL)
+            close_slot(u);
+    object_client_close(s->client);
     free(s);
 }
 
@@ -272,13 +386,16 @@ const char *object_store_url(const struct object_store *s)
 int object_store_get(struct object_store *s, const char *name, size_t max, struct buf *out,
                      struct tg_errmsg *msg)
 {
+    if (wait_uploaded(s, name, msg) != 0)
+        return s->failed->err;
     if (uses_cache(s, name) && read_cached(s, name, max, out))
         return 0;
     const int err = s->client != NULL ? object_get_whole(s->client, url_of(s, name), max, out, msg)
                                       : from_errno(read_file(s, name, max, out), msg);
 
     if (err == 0 && uses_cache(s, name))
-        object_cache_put(s->cache, key_of(s, name), buf_slice(out), object_last_etag(s->client));
+        object_cache_put(s->options.cache, key_of(s, name), buf_slice(out),
+                         object_last_etag(s->client));
     return explain(s, err, "read", name, msg);
 }
 
@@ -296,6 +413,8 @@ int object_store_add(struct object_store *s, const char *name, struct slice byte
 int object_store_replace(struct object_store *s, const char *name, const char *scratch,
                          struct slice bytes, struct tg_errmsg *msg)
 {
+    if (object_store_flush(s, msg) != 0)
+        return s->failed->err;
     const int err = s->client != NULL ? object_put(s->client, url_of(s, name), bytes, msg)
                                       : from_errno(write_file(s, scratch, name, true, bytes), msg);
 
@@ -305,11 +424,13 @@ int object_store_replace(struct object_store *s, const char *name, const char *s
 int object_store_create(struct object_store *s, const char *name, const char *scratch,
                         struct slice bytes, struct tg_errmsg *msg)
 {
+    if (object_store_flush(s, msg) != 0)
+        return s->failed->err;
     const int err = s->client != NULL ? object_create(s->client, url_of(s, name), bytes, msg)
                                       : from_errno(write_file(s, scratch, name, false, bytes), msg);
 
     if (err == 0 && uses_cache(s, name))
-        object_cache_put(s->cache, key_of(s, name), bytes, object_last_etag(s->client));
+        object_cache_put(s->options.cache, key_of(s, name), bytes, object_last_etag(s->client));
     return explain(s, err, "create", name, msg);
 }
 
@@ -332,11 +453,12 @@ int object_store_check_create(struct object_store *s, const char *scratch, struc
 
 int object_store_delete(struct object_store *s, const char *name, struct tg_errmsg *msg)
 {
+    (void)wait_uploaded(s, name, NULL);
     const int err = s->client != NULL ? object_delete(s->client, url_of(s, name), msg)
                                       : from_errno(delete_file(s, name), msg);
 
     if (uses_cache(s, name))
-        object_cache_remove(s->cache, key_of(s, name));
+        object_cache_remove(s->options.cache, key_of(s, name));
     return explain(s, err, "delete", name, msg);
 }
 
@@ -362,6 +484,8 @@ static int visit_key(void *ctx, const char *key, const struct object_info *info,
 int object_store_list(struct object_store *s, const char *prefix, object_store_visit *visit,
                       void *data, struct tg_errmsg *msg)
 {
+    if (object_store_flush(s, msg) != 0)
+        return s->failed->err;
     struct object_url url;
     int err = s->client != NULL ? object_url_parse(url_of(s, prefix), &url, msg)
                                 : list_files(s, prefix, visit, data, msg);

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Named objects under a prefix of an S3 bucket, or in a folder. Blocking; one thread at a time.
  *
- * A name is "FOLDER/FILE", and is trusted. Writes are durable when they return. Errors are those of
- * object_client.h, and TG_IO; their messages name the object. */
+ * A name is "FOLDER/FILE", and is trusted. Writes are durable when they return, except for
+ * object_store_start_add. Errors are those of object_client.h, and TG_IO; their messages name the
+ * object. */
 #ifndef TG_COMMON_S3_OBJECT_STORE_H
 #define TG_COMMON_S3_OBJECT_STORE_H
 
+#include "common/base/memory_budget.h"
 #include "common/s3/object_options.h"
 
 struct object_cache;
@@ -16,6 +18,7 @@ struct object_store_options {
     /* Comma-separated absolute paths, in or below which a folder must be; may be NULL. No symbolic link
      * below them is followed. */
     const char *folders;
+    struct memory_budget *memory; /* for object_store_start_add; NULL for no limit */
     struct object_options s3;
     /* Optional, and only for S3: keeps copies of the objects whose names `is_cached` accepts, as they
      * are read, added or created. A read then only asks the server whether the copy is current. */
@@ -38,6 +41,13 @@ int object_store_get(struct object_store *store, const char *name, size_t max, s
 /* Writes an object whose name was never used. A crash may leave a part of it. */
 int object_store_add(struct object_store *store, const char *name, struct slice bytes,
                      struct tg_errmsg *msg);
+/* Like object_store_add, but may upload a copy of the bytes in the background, if half of the
+ * memory stays free. Every later call that could observe the object or publish its name waits for
+ * the upload. After a failed upload, those calls return its error, except object_store_delete. */
+int object_store_start_add(struct object_store *store, const char *name, struct slice bytes,
+                           struct tg_errmsg *msg);
+/* Waits for all background uploads. If it returns 0, their objects are durable. */
+int object_store_flush(struct object_store *store, struct tg_errmsg *msg);
 /* Both are atomic. `scratch` is an unused name in the same folder, which a crash may leave behind. Creating
  * fails with TG_CONFLICT if the object exists, possibly from an attempt whose response was lost. */
 int object_store_replace(struct object_store *store, const char *name, const char *scratch,

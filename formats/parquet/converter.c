@@ -28,6 +28,10 @@
 enum { POLL_MS = 20, STALL_MS = 120000, UNREAD_BYTES = 1 << 20, OUTPUT_BYTES = 256 * 1024 };
 enum { REASON_BYTES = 300 /* in an error message */, CRASH_REPORT_BYTES = 3072 /* in the log */ };
 
+/* After this much input, the converter of an export gets a tenth of a load's share of a busy CPU. A
+ * small file costs loads little, and would only be delayed. */
+enum { LOW_PRIORITY_BYTES = 1 << 20, LOW_PRIORITY_NICE = 10 };
+
 static pthread_mutex_t slots_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct converter *slots; /* all converters of this process */
 
@@ -40,6 +44,7 @@ struct converter {
     struct memory_charge memory; /* the same, if there is an account */
     size_t reason_len;
     char reason[CRASH_REPORT_BYTES]; /* its standard error, as one line of printable ASCII */
+    uint64_t input_bytes;
     uint64_t user;
     struct converter *prev, *next; /* in `slots` */
 };
@@ -161,9 +166,9 @@ static int start(struct converter *c, struct tg_errmsg *msg)
                           ? errno
                           : spawn(c, data[1], control[1]);
 
-    /* Lets it continue while its reader is busy. The kernel may grant less. */
-    if (error == 0)
-        (void)setsockopt(data[1], SOL_SOCKET, SO_SNDBUF, &(int){UNREAD_BYTES}, sizeof(int));
+    /* Lets each side continue while the other is busy. The kernel may grant less. */
+    for (int i = 0; i < 2 && error == 0; i++)
+        (void)setsockopt(data[i], SOL_SOCKET, SO_SNDBUF, &(int){UNREAD_BYTES}, sizeof(int));
     c->data = data[0];
     c->control = control[0];
     close_socket(&data[1]);
@@ -349,8 +354,13 @@ static int pump(struct converter *c, struct slice *input, struct tg_errmsg *msg)
 
 int converter_write(struct converter *c, struct slice input, struct tg_errmsg *msg)
 {
+    const bool was_small = c->input_bytes < LOW_PRIORITY_BYTES;
     int err = 0;
 
+    c->input_bytes += input.len;
+    if (c->options.is_export && c->pid > 0 && was_small && c->input_bytes >= LOW_PRIORITY_BYTES)
+        (void)setpriority(PRIO_PROCESS, (id_t)c->pid,
+                          getpriority(PRIO_PROCESS, 0) + LOW_PRIORITY_NICE);
     while (err == 0 && input.len > 0)
         err = c->pid > 0 ? pump(c, &input, msg)
                          : tg_fail(msg, TG_IO, "the Parquet converter ended before its input");

@@ -42,7 +42,7 @@ enum converter_mode {
 /* The pointers are borrowed. */
 struct converter_options {
     enum converter_mode mode;
-    bool is_export;
+    bool is_export;             /* a large file is then written at a low CPU priority */
     const atomic_bool *stop[2]; /* optional */
     int file;                   /* CONVERTER_READ: the input */
     struct buf *out;            /* the other modes append their output to this */

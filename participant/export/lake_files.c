@@ -3,19 +3,31 @@
 #include "participant/export/lake_files.h"
 
 #include <sys/param.h>
+#include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
 #include "formats/arrow/arrow_writer.h"
 #include "formats/iceberg/iceberg_metadata.h"
 #include "formats/iceberg/iceberg_stats.h"
-#include "formats/parquet/converter.h"
+#include "participant/export/lake_encoder.h"
 
 enum {
     FILE_ROWS = 1000000,
-    FILE_ARROW_BYTES = 128 * 1024 * 1024,
+    /* A converter holds several copies of a batch, so a larger batch could need more memory than a
+     * background encoder is guaranteed. */
+    LARGE_BATCH_BYTES = 16 * 1024 * 1024,
     SMALL_FRACTION = 4, /* of either limit */
     DELETE_BATCH_ROWS = 1024
+};
+
+/* A file whose encoder has all its input. */
+struct lake_ended_file {
+    struct lake_encoder *encoder;
+    struct iceberg_file file;
+    struct lake_key_file keys;
+    bool has_omitted; /* the converter leaves rows out */
+    struct lake_ended_file *next;
 };
 
 /* The zone of the stored values of a timestamptz field, or NULL for any other field. */
@@ -57,17 +69,31 @@ int lake_files_open(struct lake_files *f)
         err = arrow_writer_set_field(f->arrow, i, ids, f->contents->fields[i].required);
         ids += columns[i].tree != NULL ? columns[i].tree->size : 1;
     }
+    f->arrow_fields = (uint32_t)(ids - f->field_ids);
     free(columns);
     return err;
 }
 
+static void close_oldest(struct lake_files *f)
+{
+    struct lake_ended_file *oldest = f->ended;
+
+    f->ended = oldest->next;
+    lake_encoder_close(oldest->encoder);
+    record_close(iceberg_file_record, &oldest->file);
+    buf_close(&oldest->keys.hashes);
+    free(oldest);
+}
+
 void lake_files_close(struct lake_files *f)
 {
+    while (f->ended != NULL)
+        close_oldest(f);
     for (uint32_t i = 0; i < f->count; i++)
         record_close(iceberg_file_record, &f->list[i]);
     free(f->list);
     record_close(iceberg_file_record, &f->file);
-    converter_close(f->converter);
+    lake_encoder_close(f->encoder);
     arrow_writer_close(f->arrow);
     time_zone_close(&f->zone);
     free(f->stats);
@@ -75,19 +101,78 @@ void lake_files_close(struct lake_files *f)
     buf_close(&f->keys.hashes);
     buf_close(&f->key);
     buf_close(&f->input);
-    buf_close(&f->output);
 }
 
-static int begin_file(struct lake_files *f, enum converter_mode mode)
+/* ---- Ended files ---- */
+
+/* Removes the statistics that follow a file from which the converter has left rows out, and uses them. */
+static int take_statistics(struct lake_files *f, struct buf *out, struct iceberg_file *file)
 {
-    TG_CHECK(f->converter == NULL);
+    const size_t end = out->len - sizeof(uint32_t);
+
+    if (out->len < sizeof(uint32_t) || load_u32le(out->data + end) > end)
+        return tg_fail(f->msg, TG_IO, "the Parquet converter returned no statistics");
+    out->len = end - load_u32le(out->data + end);
+    iceberg_stats_narrow(f->contents, slice_of(out->data + out->len, end - out->len), &file->stats);
+    return 0;
+}
+
+/* Waits for the oldest ended file, and adds it to the location and the list. */
+static int store_oldest(struct lake_files *f)
+{
+    struct iceberg_file *file = &f->ended->file;
+    struct lake_key_file *keys = &f->ended->keys;
+    struct buf *output;
+    int err = lake_encoder_finish(f->ended->encoder, &output, f->msg);
+
+    if (err == 0 && f->ended->has_omitted)
+        err = take_statistics(f, output, file);
+    if (err == 0 && (file->stats.err != 0 || file->from.err != 0 || keys->hashes.err != 0))
+        err = TG_NOMEM;
+    file->bytes = output->len;
+    if (err == 0 && f->count == ICEBERG_FILES_MAX)
+        err = tg_fail(f->msg, TG_TOO_LARGE, "a partition would have over %d files; raise file_rows",
+                      ICEBERG_FILES_MAX);
+    if (err == 0)
+        err = lake_location_add(f->location, file->object, ICEBERG_DATA, output, f->msg);
+    buf_close(output);
+    if (err == 0 && keys->hashes.len > 0) {
+        TG_CHECK(keys->hashes.len == file->rows * sizeof(uint64_t));
+        err = lake_key_file_finish(keys, f->location, &file->keys, f->msg);
+    }
+    if (err == 0) {
+        *ICEBERG_APPEND(f->list, f->count) = *file;
+        *file = (struct iceberg_file){0};
+    }
+    close_oldest(f);
+    return err;
+}
+
+/* Stores the ended files. Unless `wait` is set, stops at one that is still being encoded. */
+static int store_ended(struct lake_files *f, bool wait)
+{
+    int err = 0;
+
+    while (err == 0 && f->ended != NULL && (wait || !lake_encoder_is_running(f->ended->encoder)))
+        err = store_oldest(f);
+    return err;
+}
+
+/* ---- The current file ---- */
+
+static void name_file(struct lake_files *f)
+{
     f->file = (struct iceberg_file){.object = lake_location_name(f->location),
                                     .snapshot = f->snapshot,
                                     .schema = f->contents->schema};
-    return converter_open(
-        &(struct converter_options){
-            .mode = mode, .is_export = true, .stop = {f->stop}, .out = &f->output},
-        &f->converter, f->msg);
+}
+
+/* Begins a file in the foreground, which end_file therefore stores at once. */
+static int begin_file(struct lake_files *f, enum converter_mode mode)
+{
+    TG_CHECK(f->encoder == NULL && f->ended == NULL);
+    name_file(f);
+    return lake_encoder_open(mode, f->stop, &f->encoder, f->msg);
 }
 
 static int send_input(struct lake_files *f)
@@ -95,66 +180,49 @@ static int send_input(struct lake_files *f)
     if (f->input.err == TG_TOO_LARGE)
         return tg_fail(f->msg, TG_TOO_LARGE,
                        "the fields of NULL STRUCT values take over 128 MiB in one batch of rows");
-    const int err = f->input.err != 0 ? f->input.err
-                                      : converter_write(f->converter, buf_slice(&f->input), f->msg);
+    const int err = f->input.err != 0
+                        ? f->input.err
+                        : lake_encoder_write(f->encoder, buf_slice(&f->input), f->msg);
 
     buf_clear(&f->input);
     return err;
 }
 
-static int end_output(struct lake_files *f)
+static int end_file(struct lake_files *f, bool has_omitted)
 {
-    const int err = converter_finish(f->converter, f->msg);
+    struct lake_ended_file *ended = tg_must_malloc(sizeof *ended);
 
-    converter_close(f->converter);
-    f->converter = NULL;
-    return err;
+    lake_encoder_end(f->encoder);
+    *ended = (struct lake_ended_file){
+        .encoder = f->encoder, .file = f->file, .keys = f->keys, .has_omitted = has_omitted};
+    LL_APPEND(f->ended, ended);
+    f->encoder = NULL;
+    f->file = (struct iceberg_file){0};
+    f->keys = (struct lake_key_file){0};
+    return store_ended(f, f->has_large_batches);
 }
 
-/* Removes the statistics that follow a file from which the converter has left rows out, and uses them. */
-static int take_statistics(struct lake_files *f)
-{
-    struct buf *out = &f->output;
-    const size_t end = out->len - sizeof(uint32_t);
+/* ---- Files from rows ---- */
 
-    if (out->len < sizeof(uint32_t) || load_u32le(out->data + end) > end)
-        return tg_fail(f->msg, TG_IO, "the Parquet converter returned no statistics");
-    out->len = end - load_u32le(out->data + end);
-    iceberg_stats_narrow(f->contents, slice_of(out->data + out->len, end - out->len),
-                         &f->file.stats);
+/* Begins a file in the background, if the node can spare that now or once earlier files are stored. */
+static int begin_rows(struct lake_files *f)
+{
+    memset(f->stats, 0, f->contents->field_count * sizeof *f->stats);
+    arrow_writer_schema(f->arrow, &f->input);
+    while (f->has_large_batches || (f->encoder = lake_encoder_try_background(
+                                        f->memory, f->arrow_fields, f->stop)) == NULL) {
+        if (f->ended == NULL)
+            return begin_file(f, CONVERTER_WRITE);
+        const int err = store_oldest(f);
+        if (err != 0)
+            return err;
+    }
+    name_file(f);
     return 0;
 }
 
-static int end_file(struct lake_files *f, bool has_omitted)
+static int end_rows(struct lake_files *f)
 {
-    int err = end_output(f);
-
-    if (err == 0 && has_omitted)
-        err = take_statistics(f);
-    if (err == 0 && (f->file.stats.err != 0 || f->file.from.err != 0 || f->keys.hashes.err != 0))
-        err = TG_NOMEM;
-    f->file.bytes = f->output.len;
-    if (err == 0 && f->count == ICEBERG_FILES_MAX)
-        err = tg_fail(f->msg, TG_TOO_LARGE, "a partition would have over %d files; raise file_rows",
-                      ICEBERG_FILES_MAX);
-    if (err == 0)
-        err = lake_location_add(f->location, f->file.object, ICEBERG_DATA, &f->output, f->msg);
-    buf_close(&f->output);
-    if (err == 0 && f->keys.hashes.len > 0) {
-        TG_CHECK(f->keys.hashes.len == f->file.rows * sizeof(uint64_t));
-        err = lake_key_file_finish(&f->keys, f->location, &f->file.keys, f->msg);
-    }
-    if (err == 0) {
-        *ICEBERG_APPEND(f->list, f->count) = f->file;
-        f->file = (struct iceberg_file){0};
-    }
-    return err;
-}
-
-int lake_files_finish(struct lake_files *f)
-{
-    if (f->converter == NULL)
-        return 0;
     for (uint32_t i = 0; i < MIN(f->contents->field_count, ICEBERG_STATS_FIELDS_MAX); i++)
         iceberg_stats_encode(&f->stats[i], &f->contents->fields[i], &f->file.stats);
     arrow_writer_end(&f->input);
@@ -162,11 +230,11 @@ int lake_files_finish(struct lake_files *f)
     return err != 0 ? err : end_file(f, false);
 }
 
-static int begin_rows(struct lake_files *f)
+int lake_files_finish(struct lake_files *f)
 {
-    memset(f->stats, 0, f->contents->field_count * sizeof *f->stats);
-    arrow_writer_schema(f->arrow, &f->input);
-    return begin_file(f, CONVERTER_WRITE);
+    const int err = f->encoder != NULL ? end_rows(f) : 0;
+
+    return err != 0 ? err : store_ended(f, true);
 }
 
 static int add_keys(struct lake_files *f, const struct vector *columns, uint32_t begin,
@@ -192,7 +260,7 @@ int lake_files_add(struct lake_files *f, const struct vector *columns, uint32_t 
     int err = 0;
 
     for (uint32_t at = 0, count; at < rows && err == 0; at += count) {
-        if (f->converter == NULL && (err = begin_rows(f)) != 0)
+        if (f->encoder == NULL && (err = begin_rows(f)) != 0)
             break;
         count = (uint32_t)MIN(rows - at, f->file_rows - f->file.rows);
         if ((f->has_keys || f->point->schema.key_model != KEY_DUPLICATE) &&
@@ -203,9 +271,12 @@ int lake_files_add(struct lake_files *f, const struct vector *columns, uint32_t 
         arrow_writer_batch(f->arrow, columns, at, count, &f->input);
         f->file.rows += count;
         f->file.arrow_bytes += f->input.len;
-        err = send_input(f);
-        if (err == 0 && (f->file.rows == f->file_rows || f->file.arrow_bytes >= FILE_ARROW_BYTES))
-            err = lake_files_finish(f);
+        f->has_large_batches |= f->input.len > LARGE_BATCH_BYTES;
+        if ((err = store_ended(f, f->has_large_batches)) == 0)
+            err = send_input(f);
+        if (err == 0 &&
+            (f->file.rows == f->file_rows || f->file.arrow_bytes >= LAKE_FILE_ARROW_BYTES))
+            err = end_rows(f);
     }
     return err;
 }
@@ -213,7 +284,7 @@ int lake_files_add(struct lake_files *f, const struct vector *columns, uint32_t 
 bool lake_files_is_small(const struct lake_files *f, const struct iceberg_file *file)
 {
     return file->rows < f->file_rows / SMALL_FRACTION &&
-           file->arrow_bytes < FILE_ARROW_BYTES / SMALL_FRACTION;
+           file->arrow_bytes < LAKE_FILE_ARROW_BYTES / SMALL_FRACTION;
 }
 
 /* ---- Files from other files ---- */
@@ -224,8 +295,8 @@ static int fetch_file(struct lake_files *f, const struct iceberg_file *file)
     char name[ICEBERG_NAME_BYTES];
 
     iceberg_object_name(file->object, ICEBERG_DATA, name);
-    const int err = object_store_get(f->location->store, name, MAX(file->bytes, FILE_ARROW_BYTES),
-                                     &f->input, f->msg);
+    const int err = object_store_get(f->location->store, name,
+                                     MAX(file->bytes, LAKE_FILE_ARROW_BYTES), &f->input, f->msg);
     return err != 0 || f->input.len == file->bytes
                ? err
                : lake_location_damaged(f->location, file->object, ICEBERG_DATA, f->msg);
@@ -236,7 +307,7 @@ static int send_size(struct lake_files *f, int64_t size)
     uint8_t bytes[8];
 
     store_u64le(bytes, (uint64_t)size);
-    return converter_write(f->converter, slice_of(bytes, sizeof bytes), f->msg);
+    return lake_encoder_write(f->encoder, slice_of(bytes, sizeof bytes), f->msg);
 }
 
 /* Sets *has_omitted if the bitmap has any row. */
@@ -255,7 +326,7 @@ static int send_file(struct lake_files *f, const struct iceberg_file *file, stru
     f->file.arrow_bytes += file->arrow_bytes / file->rows * rows;
     *has_omitted |= rows < file->rows;
     if (rows < file->rows && (err = send_size(f, -(int64_t)deleted.len)) == 0)
-        err = converter_write(f->converter, deleted, f->msg);
+        err = lake_encoder_write(f->encoder, deleted, f->msg);
     if (err == 0 && file->keys.object.number != 0)
         err = lake_key_file_copy(&f->keys, f->location, file, deleted, f->msg);
     if (err == 0 && (err = fetch_file(f, file)) == 0 &&
@@ -272,7 +343,7 @@ int lake_files_merge(struct lake_files *f, const struct iceberg_file *inputs, ui
     uint32_t used = 0;
 
     for (; err == 0 && used < *count && f->file.rows + inputs[used].rows <= f->file_rows &&
-           f->file.arrow_bytes + inputs[used].arrow_bytes <= FILE_ARROW_BYTES;
+           f->file.arrow_bytes + inputs[used].arrow_bytes <= LAKE_FILE_ARROW_BYTES;
          used++)
         if ((err = lake_deleted_read(f->location, &inputs[used], &deleted, f->msg)) == 0)
             err = send_file(f, &inputs[used], buf_slice(&deleted), &has_omitted);
@@ -373,13 +444,15 @@ static int write_positions(struct lake_files *f, const struct iceberg_file *inpu
 int lake_files_add_deletes(struct lake_files *f, const struct iceberg_file *input,
                            struct slice deleted, struct iceberg_deletes *deletes)
 {
+    struct buf *output;
     int err = begin_file(f, CONVERTER_WRITE);
 
-    if (err == 0 && (err = write_positions(f, input, deleted)) == 0)
-        err = end_output(f);
-    *deletes = (struct iceberg_deletes){f->file.object, f->file.rows, f->output.len, f->snapshot};
-    if (err == 0)
-        err = lake_location_add(f->location, deletes->object, ICEBERG_DELETES, &f->output, f->msg);
-    buf_close(&f->output);
+    if (err != 0 || (err = write_positions(f, input, deleted)) != 0 ||
+        (err = lake_encoder_finish(f->encoder, &output, f->msg)) != 0)
+        return err;
+    *deletes = (struct iceberg_deletes){f->file.object, f->file.rows, output->len, f->snapshot};
+    err = lake_location_add(f->location, deletes->object, ICEBERG_DELETES, output, f->msg);
+    lake_encoder_close(f->encoder);
+    f->encoder = NULL;
     return err != 0 ? err : lake_deleted_write(f->location, deletes->object, deleted, f->msg);
 }

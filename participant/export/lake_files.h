@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes rows to an Iceberg table as Parquet files of bounded size. Blocking; one thread, as converter.h
- * requires. Errors are those of lake_round.h, and may leave `msg` unset. After one, it can only be closed; the
- * location deletes the files. */
+/* Writes rows to an Iceberg table as Parquet files of bounded size. Several files may be encoded at
+ * once (lake_encoder.h), but they reach the location and the list in the order of their rows.
+ *
+ * Blocking; one thread. Errors are those of lake_round.h, and may leave `msg` unset. After one, it
+ * can only be closed; the location deletes the files. */
 #ifndef TG_PARTICIPANT_EXPORT_LAKE_FILES_H
 #define TG_PARTICIPANT_EXPORT_LAKE_FILES_H
 
@@ -17,22 +19,26 @@ struct lake_files {
     uint64_t snapshot;                        /* the id of the one that adds the files */
     uint64_t file_rows;                       /* 0 for the default */
     bool has_keys;                            /* rows that are added get key files */
+    struct memory_budget *memory;             /* for background encoders; NULL for no limit */
     const atomic_bool *stop;
     struct tg_errmsg *msg;
 
-    /* Those that were uploaded. The caller takes them by setting the count to 0. */
+    /* The files that the location has. The caller takes them by setting the count to 0. */
     struct iceberg_file *list;
     uint32_t count;
 
     struct time_zone zone; /* of the stored values of timestamptz fields, if there are any */
     uint32_t *field_ids;   /* owned; with `point`, set by iceberg_schema_evolve before opening */
     struct arrow_writer *arrow;
-    struct converter *converter; /* NULL between files */
+    uint32_t arrow_fields;         /* including nested ones */
+    bool has_large_batches;        /* so files are encoded one at a time */
+    struct lake_ended_file *ended; /* files that are not yet in the list, oldest first */
+    struct lake_encoder *encoder;  /* of the current file; NULL between files */
     struct iceberg_file file;
     struct iceberg_stats *stats;
     struct lake_key_file keys;
     struct buf key;
-    struct buf input, output; /* of the converter */
+    struct buf input; /* of the encoder */
 };
 
 /* Close it even on failure. */
@@ -42,7 +48,7 @@ void lake_files_close(struct lake_files *files);
 /* Adds `rows` rows. `columns` has a vector for each field. The rows of a keyed table must come in
  * key order. */
 int lake_files_add(struct lake_files *files, const struct vector *columns, uint32_t rows);
-/* Ends the current file, if there is one. */
+/* Ends the current file, if there is one, and waits until all files are in the list. */
 int lake_files_finish(struct lake_files *files);
 
 /* Whether it has under a quarter of both the rows and the bytes at which a file ends. */

@@ -245,7 +245,7 @@ int lake_location_add(struct lake_location *l, struct iceberg_object object, enu
     iceberg_object_name(object, kind, name);
     if (bytes->err != 0 || append_name(&l->uncommitted, name) != 0)
         return no_memory(msg);
-    return object_store_add(l->store, name, buf_slice(bytes), msg);
+    return object_store_start_add(l->store, name, buf_slice(bytes), msg);
 }
 
 int lake_location_add_private(struct lake_location *l, struct iceberg_object object,
@@ -257,6 +257,9 @@ int lake_location_add_private(struct lake_location *l, struct iceberg_object obj
     buf_append_u64le(bytes, checksum64_named(name, strlen(name), bytes->data, bytes->len));
     if (kind != ICEBERG_CHECKPOINT || bytes->err != 0)
         return lake_location_add(l, object, kind, bytes, msg);
+    const int err = object_store_flush(l->store, msg);
+    if (err != 0)
+        return err;
     /* From here on another task may commit the files, whatever the response. */
     buf_clear(&l->uncommitted);
     iceberg_object_name(lake_location_name(l), ICEBERG_SCRATCH, scratch);
@@ -302,7 +305,7 @@ int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *m
                       "the Iceberg table at \"%s\" would have too many files or snapshots; raise "
                       "file_rows, or give up old snapshots: lower keep_seconds, or drop savepoints",
                       object_store_url(l->store));
-    if (err == 0)
+    if (err == 0 && (err = object_store_flush(l->store, msg)) == 0)
         err = bytes.err != 0 ? no_memory(msg) : create_metadata(l, buf_slice(&bytes), msg);
     buf_close(&bytes);
     if (err == 0)

@@ -80,7 +80,8 @@ void lake_partition_replace(struct lake_work *w, struct iceberg_partition *p, ui
     struct lake_step *step = w->step;
     const uint32_t added = w->files.count, count = p->file_count - (end - begin) + added;
 
-    TG_CHECK(begin <= end && end <= p->file_count && w->files.converter == NULL);
+    TG_CHECK(begin <= end && end <= p->file_count);
+    TG_CHECK(w->files.encoder == NULL && w->files.ended == NULL);
     if (added == 0 && begin == end)
         return;
     lake_partition_retire_manifest(step, p);

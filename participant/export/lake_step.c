@@ -450,6 +450,7 @@ static struct lake_work *open_work(struct lake_step *step, uint64_t id, uint64_t
                                    .point = step->point,
                                    .snapshot = id,
                                    .file_rows = step->round->file_rows,
+                                   .memory = step->round->store.memory,
                                    .stop = step->round->store.s3.stop,
                                    .msg = step->msg};
     return w;

@@ -23,6 +23,7 @@ static int describe_store(const struct export_resources *resources, struct task 
 {
     *store = (struct object_store_options){.location = task->order.lake.location,
                                            .folders = resources->folders,
+                                           .memory = resources->reader.memory,
                                            .s3 = {.keys = resources->keys,
                                                   .hosts = resources->hosts,
                                                   .stop = &task->stop,

@@ -1,0 +1,86 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A round encodes and uploads several files at once, but only with memory to spare."""
+
+import os
+import shutil
+import threading
+from pathlib import Path
+
+import pytest
+
+import tide
+from export_history import Export
+from object_server import ObjectServer
+from test_iceberg import start
+from tide import wait_until
+
+pytestmark = [pytest.mark.parquet, pytest.mark.long]
+
+
+def test_commit_waits_for_uploads_of_several_partitions(cluster, tmp_path):
+    """The last two manifests are sent together, and one of them fails after the state has arrived."""
+    ranges = ", ".join(f"PARTITION p{k} VALUES LESS THAN ('{k + 1}')" for k in range(6))
+    manifests, has_state, overlapped = [], threading.Event(), []
+
+    def fail_late(request):
+        if request.command == "PUT" and request.key.endswith(".state"):
+            has_state.set()
+        if request.command == "PUT" and request.key.endswith("-manifest.avro"):
+            manifests.append(request)
+            if manifests.index(request) in (4, 5):
+                overlapped.append(has_state.wait(tide.DEADLINE_S))
+            if manifests.index(request) >= 5:
+                request.fail(403, "AccessDenied")
+
+    with ObjectServer() as server:
+        definition = f"(k INT, v INT) UNIQUE KEY(k) PARTITION BY RANGE(k) ({ranges})"
+        export = Export(start(cluster, tmp_path), "t", definition, server)
+        export.insert(range(6))
+        server.hook = fail_late
+        export.start()
+        wait_until("the round fails", lambda: "-manifest.avro" in str(export.job()))
+        assert overlapped == [True, True]
+        assert not any(name.endswith(".json") for name in export.objects())
+
+
+def start_with_script(cluster, folder, script, memory):
+    """Starts an export of six files, whose converters first run a shell script in `folder`."""
+    programs = folder / "bin"
+    programs.mkdir()
+    for name in "tidegate", "tidegate-coordinator", "tidegate-participant":
+        shutil.copy(Path(tide.BIN, name), programs)
+    converter = programs / "tidegate-parquet"
+    converter.write_text(f'#!/bin/sh\ncd {folder}\n{script}\nexec {tide.BIN}/{converter.name} "$@"')
+    converter.chmod(0o755)
+    options = f"export_folders={folder}", f"memory_bytes={memory}"
+    c = cluster(participant=options, programs=str(programs))
+    c.lake = folder
+    c.sql("CREATE DATABASE d")
+    export = Export(c, "t", "(k INT, v INT) UNIQUE KEY(k)")
+    export.insert(range(96))
+    return export.start()
+
+
+@pytest.mark.skipif(len(os.sched_getaffinity(0)) < 2, reason="needs two CPUs")
+@pytest.mark.parametrize("ending", [":", "kill -9 $$"])
+def test_converter_is_overtaken(cluster, tmp_path, ending):
+    """The first converter continues, or dies, only after another has ended."""
+    script = f"""
+        if mkdir first 2>/dev/null; then
+            until [ -s other ] && [ ! -e /proc/$(head -1 other) ]; do sleep 0.05; done
+            {ending}
+        fi
+        echo $$ >>other"""
+    export = start_with_script(cluster, tmp_path, script, "2g")
+    assert len(export.check().files(1)) == 6
+    export.insert([3, 20], 1)  # finds its rows only if each key file belongs to its data file
+    export.check()
+
+
+def test_one_converter_at_a_time_if_memory_is_short(cluster, tmp_path):
+    script = """
+        echo $$ >>started
+        for pid in $(cat started); do [ $pid = $$ ] || [ ! -e /proc/$pid ] || touch together; done"""
+    assert len(start_with_script(cluster, tmp_path, script, "128m").check().files(1)) == 6
+    assert len((tmp_path / "started").read_text().split()) == 6
+    assert not (tmp_path / "together").exists()
