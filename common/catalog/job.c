@@ -78,6 +78,18 @@ bool job_is_positioned(const struct job *job)
     return job->cursor_count > 0;
 }
 
+bool job_excludes(const struct job *job, const char *table)
+{
+    const char *list = job->lake.excluded;
+    const size_t len = strlen(table);
+
+    TG_CHECK(len > 0);
+    for (const char *at = list; at != NULL && (at = strstr(at, table)) != NULL; at++)
+        if ((at == list || at[-1] == ',') && (at[len] == '\0' || at[len] == ','))
+            return true;
+    return false;
+}
+
 bool job_has_envelope(const struct job *job)
 {
     const char *envelope = properties_get(&job->targets[0].headers, "envelope");

@@ -15,6 +15,7 @@ enum {
     JOB_TASKS_MAX = 64, /* of one job at a time */
     EXPORT_LOCATION_BYTES = 512,
     EXPORT_FOLDER_BYTES = NAME_BYTES + 21, /* a table's name, a separator and its id */
+    EXPORT_EXCLUDED_BYTES = 8192,
     UNKNOWN_NAMES_BYTES = 128,
     JOB_RATIO_ONE = 1000000000
 };
@@ -99,25 +100,31 @@ RECORD_DECLARE(job_target, JOB_TARGET_FIELDS);
     F(UINT(uint64_t), timeout_seconds) /* of a Broker Load */
 RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
 
+/* The subfolder through which readers open a table once another table has the name of its folder. */
+#define EXPORT_ALIAS "renamed"
+
 /* What a location holds. What was written counts one round, or in a job all of them. */
-#define EXPORT_PROGRESS_FIELDS(F)                                                            \
-    F(UINT(uint64_t), number)   /* of the metadata file; 0 if there is none */               \
-    F(UINT(version_t), version) /* of its current snapshot */                                \
-    F(UINT(uint64_t), rows)                                                                  \
-    F(UINT(uint64_t), bytes)                                                                 \
-    F(UINT(uint64_t), files)                                                                 \
-    F(UINT(uint64_t), rows_written)                                                          \
-    F(UINT(uint64_t), bytes_written)                                                         \
-    F(UINT(uint64_t), bytes_rewritten)              /* the part that replaced other files */ \
-    F(SINCE(3, UINT(uint8_t)), used_percent)        /* of the nearest limit on its files */  \
-    F(SINCE(3, CHARS(EXPORT_FOLDER_BYTES)), folder) /* of a table job, within the location */
+#define EXPORT_PROGRESS_FIELDS(F)                                                             \
+    F(UINT(uint64_t), number)   /* of the metadata file; 0 if there is none */                \
+    F(UINT(version_t), version) /* of its current snapshot */                                 \
+    F(UINT(uint64_t), rows)                                                                   \
+    F(UINT(uint64_t), bytes)                                                                  \
+    F(UINT(uint64_t), files)                                                                  \
+    F(UINT(uint64_t), rows_written)                                                           \
+    F(UINT(uint64_t), bytes_written)                                                          \
+    F(UINT(uint64_t), bytes_rewritten)              /* the part that replaced other files */  \
+    F(SINCE(3, UINT(uint8_t)), used_percent)        /* of the nearest limit on its files */   \
+    F(SINCE(3, CHARS(EXPORT_FOLDER_BYTES)), folder) /* of a table job, within the location */ \
+    F(SINCE(4, BOOL), has_alias)                    /* see EXPORT_ALIAS; never cleared */     \
+    F(SINCE(4, BOOL), is_withdrawn)                 /* its hints may have been removed */
 RECORD_DECLARE(export_progress, EXPORT_PROGRESS_FIELDS);
 
 /* A table as of one round of a database export. The database export itself uses only the time. */
-#define EXPORT_POINT_FIELDS(F)                                                 \
-    F(UINT(uint64_t), time_us) /* 0 if the round or the set lacks the table */ \
-    F(UINT(version_t), version)                                                \
-    F(CHARS(NAME_BYTES), name) /* "" if the table was dropped or did not exist */
+#define EXPORT_POINT_FIELDS(F)                                                      \
+    F(UINT(uint64_t), time_us) /* 0 if the round or the set lacks the table */      \
+    F(UINT(version_t), version)                                                     \
+    F(CHARS(NAME_BYTES), name)   /* "" if the table was dropped or did not exist */ \
+    F(SINCE(4, BOOL), has_alias) /* the set names the alias, not the folder */
 RECORD_DECLARE(export_point, EXPORT_POINT_FIELDS);
 
 /* A database export has one target, whose table is 0. It adds a "table job" for each table: an export with the
@@ -132,7 +139,8 @@ RECORD_DECLARE(export_point, EXPORT_POINT_FIELDS);
     F(SINCE(3, BOOL), is_database)                                                        \
     F(SINCE(3, BOOL), is_table_job)                                                       \
     F(SINCE(3, RECORD(export_point)), round) /* what is to be exported */                 \
-    F(SINCE(3, RECORD(export_point)), set)   /* what readers get as the consistent set */
+    F(SINCE(3, RECORD(export_point)), set)   /* what readers get as the consistent set */ \
+    F(SINCE(4, TEXT(EXPORT_EXCLUDED_BYTES)), excluded) /* names between commas, or NULL */
 RECORD_DECLARE(job_export, JOB_EXPORT_FIELDS);
 
 #define JOB_FIELDS(F)                                                                              \
@@ -207,6 +215,8 @@ bool job_lacks_offset(const struct job *job, int32_t partition);
 bool job_gains_fingerprint(const struct job *job, const struct job_range *range);
 /* True once a Routine Load knows its partitions and their offsets. */
 bool job_is_positioned(const struct job *job);
+/* True for a database export whose exclude_tables has the name. */
+bool job_excludes(const struct job *job, const char *table);
 /* True for a Routine Load of change events. */
 bool job_has_envelope(const struct job *job);
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts);

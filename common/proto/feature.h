@@ -43,6 +43,8 @@ enum feature {
     FEATURE_EXPORT_REPAIR = 4,
     /* Tables record the dropped partitions that exports keep, and a database export can keep them. */
     FEATURE_KEPT_PARTITIONS = 4,
+    /* The export of a dropped or replaced table loses its version hint, and gets a last round. */
+    FEATURE_EXPORT_WITHDRAWAL = 4,
     /* The state lists the precommitted loads that a timeout has discarded. */
     FEATURE_EXPIRED_PRECOMMITS = 4,
     /* A rebucketing waits for a checkpoint before it holds loads back. */

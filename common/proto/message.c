@@ -164,6 +164,7 @@ static bool object_has_url(void *record)
 
 PART_DEFINE(job_object, JOB_OBJECT_FIELDS, .validate = object_has_url);
 PART_DEFINE(export_tag, EXPORT_TAG_FIELDS, );
+PART_DEFINE(export_name, EXPORT_NAME_FIELDS, );
 MESSAGE_DEFINE(msg_task, MSG_TASK_FIELDS);
 MESSAGE_DEFINE(msg_task_reply, MSG_TASK_REPLY_FIELDS);
 

@@ -71,11 +71,12 @@ enum { READ_BOUNDS_MAX = 512 };
     F(LIST(BUF(PARTITION_KEY_BYTES_MAX + 1), count, READ_BOUNDS_MAX), bounds)
 RECORD_DECLARE(read_ranges, READ_RANGES_FIELDS);
 
-/* What a backup reads, instead of the table with the name. All zero for other reads. */
-#define READ_BY_ID_FIELDS(F)                         \
-    F(UINT(table_id), table)                         \
-    F(UINT(partition_id), partition) /* 0 for all */ \
-    F(CHARS(NAME_BYTES), user)       /* the coordinator checks the privilege */
+/* What a backup or an export reads, instead of the table with the name. Zero for other reads. */
+#define READ_BY_ID_FIELDS(F)                                                    \
+    F(UINT(table_id), table)                                                    \
+    F(UINT(partition_id), partition) /* 0 for all */                            \
+    F(CHARS(NAME_BYTES), user)       /* the coordinator checks the privilege */ \
+    F(ADDED(UINT(uint64_t)), job)    /* instead of `user`: an export in its last round */
 RECORD_DECLARE(read_by_id, READ_BY_ID_FIELDS);
 
 /* The tables of one transaction may not fit in a reply to MSG_READ_DATABASE. If the request has is_set, they

@@ -31,6 +31,25 @@ RECORD_DECLARE(job_object, JOB_OBJECT_FIELDS);
     F(UINT(version_t), version)
 RECORD_DECLARE(export_tag, EXPORT_TAG_FIELDS);
 
+/* What the task of a table's export does. See docs/internals/export.md#dropped-and-replaced-tables. */
+enum export_work {
+    EXPORT_WORK_ROUND,
+    EXPORT_WORK_ALIASED_ROUND, /* a round that writes the alias instead of the folder's hint */
+    EXPORT_WORK_WITHDRAW,      /* removes the hints and the entry in an external catalog */
+    EXPORT_WORK_LAST_ROUND     /* withdraws, and then exports the table from the recycle bin */
+};
+
+static inline bool export_work_withdraws(enum export_work work)
+{
+    return work == EXPORT_WORK_WITHDRAW || work == EXPORT_WORK_LAST_ROUND;
+}
+
+/* A name whose folder must have no hint, unless the folder belongs to `table`. */
+#define EXPORT_NAME_FIELDS(F)  \
+    F(CHARS(NAME_BYTES), name) \
+    F(UINT(table_id), table) /* 0 for an excluded table */
+RECORD_DECLARE(export_name, EXPORT_NAME_FIELDS);
+
 #define MSG_TASK_FIELDS(F)                                                                        \
     F(RANGE(enum task_action, 0, TASK_STOP), action)                                              \
     F(UINT(uint64_t), id) /* random */                                                            \
@@ -69,7 +88,11 @@ RECORD_DECLARE(export_tag, EXPORT_TAG_FIELDS);
     F(ADDED(UINT(uint32_t)), rejected_schema)                                                     \
     /* Export: see lake_round.h. */                                                               \
     F(ADDED(UINT(partition_id)), next_partition)                                                  \
-    F(ADDED(LIST(UINT(partition_id), origin_count, PARTITIONS_MAX)), origins)
+    F(ADDED(LIST(UINT(partition_id), origin_count, PARTITIONS_MAX)), origins)                     \
+    /* Export: dropped and replaced tables. */                                                    \
+    F(ADDED(RANGE(enum export_work, 0, EXPORT_WORK_LAST_ROUND)), work)                            \
+    F(ADDED(BOOL), has_successor) /* another table job replaces the entry in the catalog */       \
+    F(ADDED(LIST(RECORD(export_name), name_count, TASK_OBJECTS_MAX)), names) /* with `set` */
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {

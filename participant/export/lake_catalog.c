@@ -311,7 +311,7 @@ static bool is_within(const struct lake_catalog *c, const struct json_value *ent
 /* Deletes no file. The request has no condition, so a task from before a RENAME must not send it. */
 static int remove_entry(struct lake_catalog *c, const char *name, struct tg_errmsg *msg)
 {
-    int err = c->check_name(c->check_data);
+    int err = c->check_name != NULL ? c->check_name(c->check_data) : 0;
 
     if (err == 0)
         err = entry_call(c, "DeleteTable", "DELETE", name, msg);
@@ -461,4 +461,20 @@ int lake_catalog_check(const struct lake_catalog_options *options, const struct 
     return err == 0 ? 0
                     : tg_wrap(msg, err, "could not use namespace %s in the catalog",
                               options->settings.space);
+}
+
+int lake_catalog_withdraw(const struct lake_catalog_options *options,
+                          const struct object_options *s3, const char *location,
+                          struct tg_errmsg *msg)
+{
+    struct lake_catalog *c = lake_catalog_open(options, s3, NULL, NULL);
+    const struct json_value *entry;
+    int err = load_table(c, options->settings.table, &entry, msg);
+
+    if (err == 0 && is_within(c, entry, location))
+        err = remove_entry(c, options->settings.table, msg);
+    lake_catalog_close(c);
+    return err == 0 ? 0
+                    : tg_wrap(msg, err, "could not remove %s.%s from the catalog",
+                              options->settings.space, options->settings.table);
 }

@@ -32,6 +32,12 @@ void lake_catalog_close(struct lake_catalog *catalog);
 int lake_catalog_check(const struct lake_catalog_options *options, const struct object_options *s3,
                        struct tg_errmsg *msg);
 
+/* Removes the entry options->settings.table if it is that of the table at `location`. Deletes no
+ * file. There must be a catalog. */
+int lake_catalog_withdraw(const struct lake_catalog_options *options,
+                          const struct object_options *s3, const char *location,
+                          struct tg_errmsg *msg);
+
 /* Records in the state of the next commit that this task's catalog follows the location. Returns whether that
  * is a change. */
 bool lake_catalog_claim(const struct lake_catalog *catalog, struct iceberg_state *state);

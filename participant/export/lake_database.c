@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "common/base/random.h"
+#include "participant/export/lake_hint.h"
 
 #define OWN_FOLDER "_tidegate"
 
@@ -100,7 +101,8 @@ static int choose_folder(struct object_store *store, table_id table, const char 
 }
 
 int lake_database_folder(const struct object_store_options *options, table_id table,
-                         const char *name, char folder[EXPORT_FOLDER_BYTES], struct tg_errmsg *msg)
+                         const char *name, bool may_choose, char folder[EXPORT_FOLDER_BYTES],
+                         struct tg_errmsg *msg)
 {
     char file[TEXT_BYTES], chosen[EXPORT_FOLDER_BYTES], found[TEXT_BYTES] = "";
     struct object_store *store = NULL;
@@ -108,7 +110,7 @@ int lake_database_folder(const struct object_store_options *options, table_id ta
     size_t len = 0;
 
     snprintf(file, sizeof file, OWN_FOLDER "/%" PRIu64 ".table", table);
-    if (err == 0 && (err = get_text(store, file, found, msg)) == TG_NOT_FOUND &&
+    if (err == 0 && (err = get_text(store, file, found, msg)) == TG_NOT_FOUND && may_choose &&
         (err = choose_folder(store, table, name, chosen, msg)) == 0)
         err = claim(store, file, chosen, found, msg);
     while (is_plain(found[len]) || (len > 0 && found[len] == '.'))
@@ -121,6 +123,36 @@ int lake_database_folder(const struct object_store_options *options, table_id ta
     if (err == 0) {
         memcpy(folder, found, len + 1);
         msg->text[0] = '\0'; /* of an absent file */
+    }
+    object_store_close(store);
+    return err;
+}
+
+int lake_database_remove_hints(const struct object_store_options *options,
+                               const struct export_name *names, uint32_t count,
+                               struct tg_errmsg *msg)
+{
+    struct object_store *store = NULL;
+    int err = object_store_open(options, &store, msg);
+
+    for (uint32_t i = 0; i < count && err == 0; i++) {
+        const char *name = names[i].name;
+        char file[TEXT_BYTES], owner[TEXT_BYTES];
+        size_t len = 0;
+
+        while (is_plain(name[len]))
+            len++;
+        if (len == 0 || name[len] != '\0') /* no folder is named after such a table */
+            continue;
+        snprintf(file, sizeof file, OWN_FOLDER "/%s.folder", name);
+        err = get_text(store, file, owner, msg);
+        if (err == TG_NOT_FOUND)
+            err = 0;
+        else if (err == 0 && strtoull(owner, NULL, 10) != names[i].table)
+            err = lake_hint_remove(options, name, msg);
+        if (err != 0)
+            tg_wrap(msg, err, "could not withdraw folder %s, so readers may still get its old rows",
+                    name);
     }
     object_store_close(store);
     return err;

@@ -4,7 +4,7 @@
 #ifndef TG_PARTICIPANT_EXPORT_LAKE_DATABASE_H
 #define TG_PARTICIPANT_EXPORT_LAKE_DATABASE_H
 
-#include "common/catalog/job.h"
+#include "common/proto/msg_task.h"
 #include "common/s3/object_store.h"
 
 /* Takes the location for the database, and replaces set.json with `set` unless that is empty. TG_CONFLICT if the
@@ -12,8 +12,16 @@
 int lake_database_write(const struct object_store_options *options, const char *cluster, db_id db,
                         struct slice set, struct tg_errmsg *msg);
 
-/* Sets `folder` to that of the table. The first call for a table derives it from `name`. */
+/* Sets `folder` to that of the table. The first call for a table derives it from `name`, or without
+ * `may_choose` fails with TG_NOT_FOUND. */
 int lake_database_folder(const struct object_store_options *options, table_id table,
-                         const char *name, char folder[EXPORT_FOLDER_BYTES], struct tg_errmsg *msg);
+                         const char *name, bool may_choose, char folder[EXPORT_FOLDER_BYTES],
+                         struct tg_errmsg *msg);
+
+/* Removes the hint of each folder that has one of the names, and belongs to another table. That
+ * table needs no job: it may have been purged while no export ran. */
+int lake_database_remove_hints(const struct object_store_options *options,
+                               const struct export_name *names, uint32_t count,
+                               struct tg_errmsg *msg);
 
 #endif

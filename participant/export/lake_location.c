@@ -19,7 +19,6 @@
 #include "common/base/random.h"
 #include "formats/iceberg/iceberg_metadata.h"
 
-#define HINT  "metadata/version-hint.text"
 #define SWEPT "metadata/tidegate-swept.text" /* the last number whose garbage was deleted */
 
 enum {
@@ -427,9 +426,9 @@ int lake_location_tidy(struct lake_location *l, bool thorough, struct tg_errmsg 
     TG_CHECK(number > 0 && l->uncommitted.len == 0);
     if (l->may_lead_catalog)
         return 0;
-    int err = get_number(l, HINT, &hint, msg);
-    if (err == 0 && hint < number)
-        err = put_number(l, HINT, msg);
+    int err = get_number(l, LAKE_HINT, &hint, msg);
+    if (err == 0 && hint < number && !l->omits_hint)
+        err = put_number(l, LAKE_HINT, msg);
     FAILPOINT("export.hinted");
     if (err == 0)
         err = get_number(l, SWEPT, &swept, msg);

@@ -8,6 +8,8 @@
 #include "common/s3/object_store.h"
 #include "formats/iceberg/iceberg_state.h"
 
+#define LAKE_HINT "metadata/version-hint.text"
+
 /* Starts zeroed but for the store. */
 struct lake_location {
     struct object_store *store; /* owned */
@@ -16,6 +18,7 @@ struct lake_location {
     struct memory_charge charge; /* for the state */
     struct buf uncommitted;      /* names of ICEBERG_NAME_BYTES */
     uint8_t used_percent;        /* of the nearest limit on files, at the last load or commit */
+    bool omits_hint;             /* see struct lake_round */
     bool may_lead_catalog;       /* a catalog may have an earlier commit, so tidying does nothing */
     bool gc_enabled; /* the newest commit lets other programs delete files; the next will not */
 };

@@ -53,6 +53,8 @@ static int pin(const struct exporter *r, struct read_request request, struct pin
     *snapshot = (struct pinned_read){0};
     snprintf(request.db, sizeof request.db, "%s", round->db);
     snprintf(request.table, sizeof request.table, "%s", round->table);
+    if (round->is_dropped)
+        request.by_id = (struct read_by_id){.table = round->id, .job = round->catalog.job};
     int err = read_pin_snapshot(round->reads, &request, &sink, snapshot, r->msg);
     if (err == TG_NOT_FOUND || (err == 0 && snapshot->point.table != round->id))
         return tg_fail(r->msg, TG_STALE, "table %s.%s was renamed, replaced or dropped", round->db,
@@ -553,6 +555,7 @@ static int begin(struct exporter *r)
     char scratch[ICEBERG_NAME_BYTES];
     int err = object_store_open(&round->store, &location->store, r->msg);
 
+    location->omits_hint = round->omits_hint;
     if (err == 0)
         err = lake_location_load(location, round->number, r->msg);
     FAILPOINT("export.loaded");

@@ -47,6 +47,8 @@ struct lake_round {
     const struct lake_tag *tags; /* all savepoints of the table */
 
     struct lake_catalog_options catalog;
+    bool omits_hint; /* the location must not look current; see lake_hint.h */
+    bool is_dropped; /* the table is read from the recycle bin, by its id */
 
     uint64_t keep_seconds; /* for how long a snapshot stays after it has been superseded */
     uint64_t file_rows;    /* 0 for the default */

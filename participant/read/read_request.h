@@ -57,7 +57,7 @@ struct read_request {
     /* Everything that later loads and reads depend on: rows past their TTL, the hidden sequence
      * column and its tombstones. */
     bool for_backup;
-    struct read_by_id by_id; /* only with for_backup; the caller sets its user */
+    struct read_by_id by_id; /* for a backup or an export; the caller sets its user or job */
     enum result_format format;
     bool as_parquet;     /* with RESULT_ARROW: the read service converts the stream */
     uint64_t wait_ms;    /* _changes: long poll */

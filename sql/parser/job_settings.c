@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/base/ascii.h"
+#include "common/base/check.h"
 #include "common/proto/txn_2pc_response.h"
 #include "common/source/broker_settings.h"
 #include "common/source/catalog_settings.h"
@@ -100,6 +101,38 @@ static int set_ratio(const struct statement *stmt, const char *text, struct job_
     return 0;
 }
 
+/* Stores the list of exclude_tables without the white space around its names. The tables need not
+ * exist, so that a table can be excluded before its first row. */
+static int set_excluded(const char *list, struct job *job, struct tg_errmsg *msg)
+{
+    static const char separators[] = ", \t\r\n";
+    char names[EXPORT_EXCLUDED_BYTES];
+    size_t used = 0;
+
+    if (!job->lake.is_database)
+        return tg_fail(msg, TG_INVALID,
+                       "export %s is of one table, and 'exclude_tables' is only for a database",
+                       job->name);
+    while (*(list += strspn(list, separators)) != '\0') {
+        size_t len = strcspn(list, ",");
+
+        while (strchr(separators, list[len - 1]) != NULL)
+            len--;
+        if (len >= NAME_BYTES || strcspn(list, "`\"'*%") < len || used + len + 1 >= sizeof names)
+            return tg_fail(
+                msg, TG_INVALID,
+                "invalid 'exclude_tables' of export %s at \"%.64s\"; give names of tables "
+                "between commas, without quotes or wildcards, in under %zu bytes",
+                job->name, list, sizeof names);
+        used += (size_t)snprintf(names + used, sizeof names - used, "%s%.*s", used > 0 ? "," : "",
+                                 (int)len, list);
+        list += len;
+    }
+    free(job->lake.excluded);
+    job->lake.excluded = used > 0 ? tg_must_strdup(names) : NULL;
+    return 0;
+}
+
 /* All others describe the object store. */
 static int set_export_property(const struct named_text *property, struct job *job,
                                struct tg_errmsg *msg)
@@ -123,6 +156,8 @@ static int set_export_property(const struct named_text *property, struct job *jo
 
         return err != 0 ? err : set(&job->targets[0].headers, property, msg);
     }
+    if (strcmp(property->name, "exclude_tables") == 0)
+        return set_excluded(property->value, job, msg);
     if (catalog_is_property(property->name))
         return set(&job->source, property, msg);
     if (export_is_to_folder(job) || !is_in(property->name, STORE_PROPERTIES))

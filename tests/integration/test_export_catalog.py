@@ -4,12 +4,13 @@
 import copy
 import json
 import threading
+from pathlib import Path
 from urllib.parse import parse_qsl
 
 import pytest
 
 import tide
-from export_history import Export
+from export_history import DatabaseExport, Export, read_folder
 from iceberg_table import Table, canonical
 from object_server import SECRET, ObjectServer
 from test_iceberg import is_commit, start
@@ -52,6 +53,9 @@ class Catalog(ObjectServer):
             self.table = json.loads(self.files()[url[url.rindex("metadata/") :]])
         elif not request.key.startswith("/v1/w/namespaces/a\x1fb/tables/") or self.table is None:
             return 404, None
+        elif request.command == "DELETE":
+            assert request.query["purgeRequested"] == "false"
+            self.table = None
         elif request.command == "POST" and not self.commit(json.loads(request.body)):
             return 409, None
         return 200, {"metadata": self.table}
@@ -111,6 +115,31 @@ class Catalog(ObjectServer):
         return ours
 
 
+class DatabaseCatalog(Catalog):
+    """A catalog with any number of tables, which are in folders."""
+
+    def __init__(self):
+        super().__init__()
+        self.tables = {}
+
+    def route(self, request):
+        name = request.key.rpartition("/")[2]
+        if name == "register":
+            body = json.loads(request.body)
+            name, path = body["name"], Path(body["metadata-location"].removeprefix("file://"))
+            self.files = lambda: read_folder(path.parents[1])
+        self.table = self.tables.get(name)
+        response = super().route(request)
+        self.tables[name] = self.table
+        return response
+
+    def wait(self, **folders):
+        def found():
+            return {name: Path(t["location"]).name for name, t in self.tables.copy().items() if t}
+
+        wait_until(f"the catalog has {folders}", lambda: found() == folders)
+
+
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
     with start(tide.Cluster, tmp_path_factory.mktemp("lake")) as c:
@@ -128,6 +157,35 @@ def refusal(export, statement):
     result = tide.request(export.c.address(), "POST", "/api/query/default_cluster/d", body).json()
     assert result["code"] != 0
     return str(result)
+
+
+def test_a_dropped_table_leaves_the_catalog(shared, catalog):
+    export = catalog.export(shared, "dropped").start()
+    catalog.check(export)
+    export.insert([3])
+    export.sql("DROP TABLE @")
+    wait_until("it has left", lambda: catalog.table is None and int(export.job()["Version"]) == 2)
+    export.sql("RECOVER TABLE @")
+    wait_until("it is back", lambda: "metadata/version-hint.text" in export.objects())
+    catalog.check(export)
+    export.sql("STOP EXPORT @")
+
+
+@pytest.mark.long
+def test_replaced_tables_of_a_database(shared):
+    with DatabaseCatalog() as catalog:
+        settings = {"type": "rest", "uri": catalog.url, "warehouse": "w", "namespace": "a.b"}
+        settings = {f"catalog.{name}": v for name, v in (settings | {"token": SECRET}).items()}
+        export = DatabaseExport(shared, "rebuilt", "a", "b", "c", **settings).start()
+        catalog.wait(a="a", b="b", c="c")
+        export.sql("INSERT INTO a VALUES (1, 5)")
+        export.sql("ALTER TABLE a REPLACE WITH TABLE b PROPERTIES ('swap' = 'false')")
+        export.sql("DROP TABLE c FORCE")
+        catalog.wait(a="b")
+        export.sql("RECOVER TABLE a AS z")
+        export.wait(a=1, z=5)
+        catalog.wait(a="b", z="a")
+        export.sql("STOP EXPORT lake")
 
 
 def test_tables_forbid_cleaning_by_other_programs(shared, catalog):

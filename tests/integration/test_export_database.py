@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 import tide
-from export_history import DatabaseExport, read_folder
+from export_history import DatabaseExport, Export, read_folder
 from iceberg_table import Table
+from object_server import ObjectServer
 from test_iceberg import start
 from tide import wait_until
 
@@ -20,6 +21,25 @@ pytestmark = pytest.mark.parquet
 def shared(tmp_path_factory):
     with start(tide.Cluster, tmp_path_factory.mktemp("lake")) as c:
         yield c
+
+
+def wait_hints(export, *folders):
+    """Waits until readers can open exactly these folders."""
+
+    def hinted():
+        paths = Path(export.location).rglob("version-hint.text")
+        return {str(path.parents[1].relative_to(export.location)) for path in paths}
+
+    wait_until(f"the folders with hints are {folders}", lambda: hinted() == set(folders))
+
+
+def wait_version(folder, version):
+    wait_until("the last round has ended", lambda: Table(read_folder(folder)).version == version)
+    return Table(read_folder(folder))
+
+
+def is_failing(c):
+    return "export_failing" in tide.request(c.address(), "GET", "/api/status").text()
 
 
 def test_transfers_add_up(shared):
@@ -50,7 +70,8 @@ def test_folders_stay_with_their_tables(shared):
     export.sql("ALTER TABLE a REPLACE WITH TABLE b")
     export.sql("INSERT INTO a VALUES (1, 5)")
     export.sql("DROP TABLE c FORCE")
-    assert export.wait(a=5, b=0) == {"a": "b", "b": "a"}
+    wait_hints(export, "a/renamed", "b/renamed")
+    assert export.wait(a=5, b=0) == {"a": "b/renamed", "b": "a/renamed"}
     served = tide.request(shared.address(), "GET", "/iceberg/v1/namespaces/names/tables/a").json()
     assert served["metadata"]["location"] == export.jobs()["a"]["Location"]
     assert served["metadata"]["location"].endswith("/names/b")
@@ -61,17 +82,116 @@ def test_folders_stay_with_their_tables(shared):
         export.create(table, value)
     folders = export.start().wait(a=5, b=0, **odd)
     assert {table: re.sub(r"\d+", "ID", folder) for table, folder in folders.items()} == {
-        "a": "b",
-        "b": "a",
+        "a": "b/renamed",
+        "b": "a/renamed",
         "c": "c-ID",
         "../a": "___a-ID",
         "_tidegate": "_tidegate-ID",
     }
     export.sql("DROP TABLE a")
     export.wait(b=0, **odd)
+    wait_hints(export, *set(folders.values()) - {"b/renamed"})
     export.sql("RECOVER TABLE a AS z")
-    assert export.wait(z=5, b=0, **odd)["z"] == "b"
+    assert export.wait(z=5, b=0, **odd)["z"] == "b/renamed"
+    export.sql("ALTER TABLE b RENAME a")
+    export.sql("INSERT INTO a VALUES (1, 9)")
+    export.wait(z=5, a=9, **odd)
+    wait_hints(export, "a", *folders.values())
     assert files and files == set(Path(export.location).glob("c/data/*"))
+
+
+@pytest.mark.long
+def test_replaced_tables_lose_their_hints(shared):
+    export = DatabaseExport(shared, "rebuilt", "t", "u").start()
+    export.wait(t=0, u=1)
+    for value in 2, 3:
+        export.create("new", value)
+        export.wait(t=0 if value == 2 else 2, u=1, new=value)
+        export.sql("ALTER TABLE t REPLACE WITH TABLE new PROPERTIES ('swap' = 'false')")
+        wait_hints(export, "u", export.wait(t=value, u=1)["t"])
+    export.sql("STOP EXPORT lake")  # so the next job never sees the first table u
+    export.sql("DROP TABLE u FORCE")
+    export.create("u", 4)
+    wait_hints(export, *export.start().wait(t=3, u=4).values())
+    assert Table(read_folder(Path(export.location, "t"))).read(1)[1] == ["(1, 0)"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["TABLE", "DATABASE"])
+def test_a_dropped_table_gets_a_last_round(shared, kind):
+    export = DatabaseExport(shared, f"last_{kind.lower()}", "t", interval=2).start()
+    name = "t" if kind == "TABLE" else export.name
+    export.wait(t=0)
+    export.sql("INSERT INTO t VALUES (1, 5)")
+    drop = "DROP TABLE t" if kind == "TABLE" else f"DROP DATABASE {name} FORCE"
+    export.sql(drop)
+    assert wait_version(Path(export.location, "t"), 2).read(2)[1] == ["(1, 5)"]
+    wait_hints(export)
+    shared.sql(f"RECOVER {kind} {name}", export.name if kind == "TABLE" else "d")
+    export.wait(t=5)
+    wait_hints(export, "t")
+
+
+@pytest.mark.long
+def test_the_export_of_one_table_is_withdrawn(shared):
+    export = Export(shared, "single", "(k INT, v INT) UNIQUE KEY(k)", interval=3600)
+    export.location = export.folder
+    export.start().wait()
+    export.insert([1])
+    export.sql("DROP TABLE @")
+    wait_version(export.folder, 1)
+    wait_hints(export)
+    export.sql("RECOVER TABLE @")
+    wait_hints(export, ".")
+    export.sql("ALTER TABLE @ RENAME former")
+    export.sql("CREATE TABLE @ (k INT)")
+    wait_hints(export)
+    export.sql("RESUME EXPORT @")
+    wait_hints(export, ".")
+
+
+@pytest.mark.long
+def test_a_purged_database_is_withdrawn_after_an_outage(cluster, tmp_path):
+    c, hint = start(cluster, tmp_path), "shop/t/metadata/version-hint.text"
+    with ObjectServer() as server:
+        keys = {"s3.endpoint": server.url, "s3.access_key": "a", "s3.secret_key": "b"}
+        export = DatabaseExport(c, "shop", "t", **keys)
+        export.location = "s3://b/shop"
+        export.start()
+        wait_until("it is exported", lambda: "shop/_tidegate/set.json" in server.objects)
+        healthy, server.hook = server.hook, lambda request: request.respond(403, b"")
+        export.sql("DROP DATABASE shop FORCE")
+        c.sql("PURGE DATABASE shop")
+        wait_until("the status has the failure", lambda: is_failing(c))
+        assert hint in server.objects
+        server.hook = healthy
+        wait_until("the hint is removed", lambda: hint not in server.objects and not is_failing(c))
+
+
+@pytest.mark.long
+def test_excluded_tables(shared):
+    export = DatabaseExport(shared, "partial", "a", "ab", "b", exclude_tables=" ab , later").start()
+    export.create("later", 3)
+    export.sql("INSERT INTO a VALUES (1, 5)")
+    export.wait(a=5, b=2)
+    assert export.read_set()["missing"] == []
+    assert {path.name for path in Path(export.location).iterdir()} == {"_tidegate", "a", "b"}
+
+    def exclude(names):
+        export.sql("PAUSE EXPORT lake")
+        export.sql(f"ALTER EXPORT lake PROPERTIES ('exclude_tables' = '{names}')")
+        export.sql("RESUME EXPORT lake")
+
+    exclude("b,later")
+    export.sql("INSERT INTO b VALUES (1, 6)")
+    export.wait(a=5, ab=1)
+    wait_hints(export, "a", "ab")
+    served = tide.request(shared.address(), "GET", "/iceberg/v1/namespaces/partial/tables/b")
+    assert served.status == 404 and set(export.jobs()) == {"*", "a", "ab"}
+    assert Table(read_folder(Path(export.location, "b"))).version == 1
+    exclude("")
+    export.wait(a=5, ab=1, b=6, later=3)
+    wait_hints(export, "a", "ab", "b", "later")
 
 
 @pytest.mark.long
@@ -119,7 +239,7 @@ def test_location_of_another_database(shared):
 @pytest.mark.long
 def test_backup_has_the_export(cluster, tmp_path):
     old, new = start(cluster, tmp_path), cluster(participant=[f"export_folders={tmp_path}"])
-    export = DatabaseExport(old, "shop", "a", "b").start()
+    export = DatabaseExport(old, "shop", "a", "b", "c", exclude_tables="c").start()
     export.wait(a=0, b=1)
     tide.run("tidegate", "backup", "create", tmp_path / "backup", "--all", "--url", old.address())
     tide.run("tidegate", "backup", "restore", tmp_path / "backup", "--all", "--url", new.address())

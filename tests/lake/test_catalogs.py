@@ -335,5 +335,11 @@ def test_names_of_a_database(lake, catalog):
     export.sql("INSERT INTO a VALUES (1, 5)")
     wait(a=5, b=0, z=3)
     assert "only in case" in export.jobs()["A"]["Reason"]
-    assert export.read_value({"folder": "c", "snapshot_id": 1}) == 2
+    export.sql("DROP TABLE b")
+    wait(a=5, z=3)
+    for folder in "abc":
+        with pytest.raises(FileNotFoundError):
+            export.read_value({"folder": folder, "snapshot_id": 1})
+    export.sql("RECOVER TABLE b")
+    wait(a=5, b=0, z=3)
     export.sql("STOP EXPORT lake")

@@ -62,10 +62,18 @@ def read_folder(folder):
     while True:  # a commit between the listings of two folders would seem to lack files
         found, commits = {}, set(folder.glob("metadata/*.json"))
         for path in folder.glob("*/*"):
-            with contextlib.suppress(FileNotFoundError):
+            with contextlib.suppress(FileNotFoundError, IsADirectoryError):
                 found[str(path.relative_to(folder))] = path.read_bytes()
         if commits == set(folder.glob("metadata/*.json")):
             return found
+
+
+def read_entry(location, entry):
+    """The files of an entry of set.json. If it names an alias, the commits are those of the alias."""
+    folder, _, alias = entry["folder"].partition("/")
+    commits = read_folder(location / folder / alias) if alias else {}
+    files = read_folder(location / folder).items()
+    return {name: data for name, data in files if not (alias and name.endswith(".json"))} | commits
 
 
 class Export:
@@ -409,7 +417,7 @@ class DatabaseExport:
         return Path(self.location, name).read_bytes()
 
     def read_value(self, entry):
-        table = Table(read_folder(Path(self.location, entry["folder"])))
+        table = Table(read_entry(Path(self.location), entry))
         [row] = table.read(entry["snapshot_id"])[1]
         return ast.literal_eval(row)[1]
 

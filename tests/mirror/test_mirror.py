@@ -989,8 +989,8 @@ def read_lake(lake):
     tables = {}
     for name, entry in json.loads((lake / "_tidegate/set.json").read_text())["tables"].items():
         if name != "_mirror" and entry["snapshot_id"] != 0:
-            folder = lake / entry["folder"]
-            files = {str(p.relative_to(folder)): p.read_bytes() for p in folder.glob("*/*")}
+            folder = lake / entry["folder"].removesuffix("/renamed")
+            files = {str(p.relative_to(folder)): p.read_bytes() for p in folder.glob("*/*.*")}
             tables[name] = iceberg_table.Table(files).read(entry["snapshot_id"])
     return tables
 

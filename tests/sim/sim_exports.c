@@ -105,6 +105,9 @@ static int run_round(void *data, struct task *task, struct tg_errmsg *msg)
     uint64_t number = location->number;
 
     fiber_sleep(sim_world_below(&net->world, ROUND_US_MAX));
+    task->reply.exported.is_withdrawn = export_work_withdraws(task->order.work);
+    if (task->reply.exported.is_withdrawn)
+        return 0;
     const struct state *state = newest_state(net->exports);
     const struct table *table =
         state != NULL ? catalog_live_table(&state->catalog, location->table) : NULL;

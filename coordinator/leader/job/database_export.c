@@ -3,11 +3,15 @@
  * affects only how complete and how recent the sets are. */
 #include "coordinator/leader/job/database_export.h"
 
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "common/base/check.h"
+#include "common/base/checksum.h"
 #include "common/base/json.h"
+#include "common/base/search.h"
 #include "common/base/time_text.h"
 #include "coordinator/machine/apply/exports.h"
 
@@ -19,11 +23,13 @@ static bool needs_new_set(const struct state *state, const struct job *job)
 
     if (strcmp(next.name, set->name) != 0)
         return true;
-    if (job->lake.round.time_us == 0) /* the command also removes the jobs of purged tables */
-        return catalog_stored_table(&state->catalog, job->targets[0].table) == NULL;
+    if (job->lake.round.time_us == 0) /* at level 3, the command removes purged tables' jobs */
+        return !state_has(state, FEATURE_EXPORT_WITHDRAWAL) &&
+               catalog_stored_table(&state->catalog, job->targets[0].table) == NULL;
     if (job->state == JOB_PAUSED)
         return set->time_us != 0;
-    return next.time_us != 0 && (set->time_us == 0 || next.version != set->version);
+    return next.time_us != 0 &&
+           (set->time_us == 0 || next.version != set->version || next.has_alias != set->has_alias);
 }
 
 static bool has_changed(const struct job *job, const struct table *table)
@@ -47,7 +53,7 @@ struct database_survey database_export_survey(const struct state *state, const s
 
     for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, database, &t);) {
         const struct job *job = t.job;
-        const struct table *table = catalog_live_table(&state->catalog, job->targets[0].table);
+        const struct table *table = export_current_table(state, database, job);
         const struct job_export *lake = &job->lake;
         const bool is_first = lake->progress.number == 0;
 
@@ -61,8 +67,11 @@ struct database_survey database_export_survey(const struct state *state, const s
         }
         survey.has_new_set |= needs_new_set(state, job);
         survey.has_changes |= has_changed(job, table);
+        /* Its database was recovered after a last round, which went beyond this round. */
+        has_lost_table |= lake->round.time_us != 0 && lake->progress.version > lake->round.version;
         if (job->state != JOB_RUNNING || lake->round.time_us == 0 ||
-            (!is_first && lake->progress.version >= lake->round.version))
+            (!is_first && !lake->progress.is_withdrawn &&
+             lake->progress.version >= lake->round.version))
             continue;
         behind++;
         has_lost_table |= table == NULL && lake->set.time_us != 0;
@@ -73,13 +82,14 @@ struct database_survey database_export_survey(const struct state *state, const s
     /* A table was dropped before it was exported. The next round has the one that replaced it, if any. */
     survey.has_new_set &= !has_lost_table;
     survey.has_new_set &= done > 0 || behind == 0;
-    if (survey.paused < HASH_CNT(hh_name, db->tables))
+    if (survey.paused < live)
         survey.all_failed = NULL;
     if (live == HASH_CNT(hh_name, db->tables))
         return survey;
     for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
-        if (export_table_job(state, database, table) != NULL)
+        if (export_table_job(state, database, table) != NULL || job_excludes(database, table->name))
             continue;
+        survey.all_failed = NULL;
         if (export_check_room(state, table, 1, NULL) == 0)
             survey.has_changes = true;
         else
@@ -93,7 +103,7 @@ void database_export_print_set(const struct state *state, const struct job *data
 {
     const struct database *db = catalog_database_by_id(&state->catalog, database->db);
     const struct jobs *jobs = &state->jobs;
-    char time[TIME_TEXT_SIZE];
+    char time[TIME_TEXT_SIZE], folder[EXPORT_FOLDER_BYTES + sizeof EXPORT_ALIAS];
     struct json_writer json;
 
     if (database->lake.set.time_us == 0)
@@ -110,7 +120,9 @@ void database_export_print_set(const struct state *state, const struct job *data
             continue;
         TG_CHECK(set->time_us == database->lake.set.time_us);
         json_member_object(&json, set->name);
-        json_member_str(&json, "folder", t.job->lake.progress.folder);
+        snprintf(folder, sizeof folder, "%s%s", t.job->lake.progress.folder,
+                 set->has_alias ? "/" EXPORT_ALIAS : "");
+        json_member_str(&json, "folder", folder);
         json_member_uint(&json, "snapshot_id", set->version);
         json_writer_object_end(&json);
     }
@@ -123,12 +135,43 @@ void database_export_print_set(const struct state *state, const struct job *data
         const struct job *job = export_table_job(state, database, table);
         const uint64_t set_us = database->lake.set.time_us;
 
-        if (table->created_us < set_us &&
+        if (table->created_us < set_us && !job_excludes(database, table->name) &&
             (job == NULL || job->created_us > set_us)) /* it was skipped */
             json_writer_str(&json, table->name);
     }
     json_writer_array_end(&json);
     json_writer_object_end(&json);
+}
+
+uint64_t database_export_list_names(const struct state *state, const struct job *database,
+                                    struct buf *names)
+{
+    if (database->lake.set.time_us == 0 || !state_has(state, FEATURE_EXPORT_WITHDRAWAL))
+        return 0;
+    const struct database *db = catalog_database_by_id(&state->catalog, database->db);
+    table_id *in_set = tg_must_calloc(state->jobs.count, sizeof *in_set);
+    size_t count = 0; /* of the tables whose names are folders of the set */
+    uint64_t sum = 0;
+
+    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, database, &t);) {
+        const struct job_export *lake = &t.job->lake;
+        const struct table *table = catalog_table(db, lake->progress.folder);
+
+        if (table != NULL && lake->set.time_us != 0 && !lake->set.has_alias)
+            in_set[count++] = table->id;
+    }
+    qsort(in_set, count, sizeof *in_set, compare_u64);
+    for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
+        if (bsearch(&table->id, in_set, count, sizeof *in_set, compare_u64) != NULL)
+            continue;
+        struct export_name name = {.table = job_excludes(database, table->name) ? 0 : table->id};
+
+        memcpy(name.name, table->name, sizeof name.name);
+        buf_append(names, &name, sizeof name);
+        sum += checksum64(name.name, strlen(name.name)) + table->name_reused_us;
+    }
+    free(in_set);
+    return sum;
 }
 
 bool database_export_name_collides(const struct catalog *catalog, const struct table *table)

@@ -4,6 +4,7 @@
 #ifndef TG_COORDINATOR_LEADER_JOB_DATABASE_EXPORT_H
 #define TG_COORDINATOR_LEADER_JOB_DATABASE_EXPORT_H
 
+#include "common/proto/msg_task.h"
 #include "coordinator/machine/state/state.h"
 
 /* How long rounds wait for a table whose tasks fail, or for a table's first export. */
@@ -30,6 +31,12 @@ struct database_survey database_export_survey(const struct state *state, const s
 /* Appends the contents of the file set.json, or nothing before the first set. */
 void database_export_print_set(const struct state *state, const struct job *database,
                                struct buf *out);
+
+/* Appends a struct export_name for each name whose folder may have rows that are not those of the
+ * table with that name. Leaves out the folders that the set names. Returns a checksum, which changes
+ * whenever one of these folders may have got a hint, and is 0 without names. */
+uint64_t database_export_list_names(const struct state *state, const struct job *database,
+                                    struct buf *names);
 
 /* Whether the table's name has capitals, and differs from another only in case. Glue and some REST catalogs
  * ignore case, so the two would keep taking each other's entry. */

@@ -13,6 +13,7 @@
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
 #include "coordinator/leader/job/database_export.h"
+#include "coordinator/leader/job/export_withdrawal.h"
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/state/txn_access.h"
 
@@ -62,6 +63,8 @@ void job_planner_init(struct job_planner *planner, const struct job *job, uint64
                              .probes = tg_must_calloc(job->target_count, sizeof *planner->probes)};
     if (job->kind == BROKER_LOAD && job->generation > 1)
         planner->slots[JOB_PROBE_SLOT].due_ms = now_ms + backoff_ms(job->generation);
+    if (job->generation > 1 || job->lake.progress.number > 0) /* it had another planner */
+        planner->round.late_until_ms = now_ms + EXPORT_RECHECK_MS;
 }
 
 void job_planner_close(const struct job_view *view, struct job_planner *planner)
@@ -140,6 +143,8 @@ static void fail_task(const struct job_view *view, struct job_planner *planner,
     slot->task = 0;
     slot->due_ms = view->now_ms + backoff_ms(slot->failures++);
     planner->failures++;
+    if (!export_work_withdraws(planner->round.work))
+        planner->round.late_until_ms = view->now_ms + EXPORT_RECHECK_MS;
     snprintf(planner->error, sizeof planner->error, "participant %u: %.480s", slot->node, error);
 }
 
@@ -237,7 +242,8 @@ static void fail_round(const struct job_view *view, struct job_planner *planner,
                                                 state_has(view->state, FEATURE_EXPORT_REPAIR));
     uint64_t wait_ms = slot->failures > 0 ? took_ms : MIN(took_ms, EXPORT_BACKOFF_MS_MAX);
 
-    if (reply->outcome == TASK_FAILED && !may_retry) {
+    if (reply->outcome == TASK_FAILED && !may_retry &&
+        !export_work_withdraws(planner->round.work)) {
         give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", reply->error);
     } else if (reply->outcome == TASK_FAILED) {
         const uint32_t earlier = planner->round.hard_failures++;
@@ -282,7 +288,10 @@ static void finish_round(const struct job_view *view, struct job_planner *planne
     struct command_job_step step = {.exported = reply->exported};
     const bool has_committed = reply->exported.number > job->lake.progress.number;
 
-    if (has_committed)
+    /* A task that failed early has left the hints as they were. */
+    step.exported.has_alias |= job->lake.progress.has_alias;
+    step.exported.is_withdrawn |= job->lake.progress.is_withdrawn && reply->outcome != TASK_DONE;
+    if (has_committed || export_hints_differ(&step.exported, &job->lake.progress))
         propose(view, planner, COMMAND_EXPORT_ADVANCE, step);
     if (reply->outcome != TASK_DONE) {
         fail_round(view, planner, reply);
@@ -420,10 +429,12 @@ static void start_task(const struct job_view *view, struct job_planner *planner,
     order.takes_fingerprints = job->kind == ROUTINE_LOAD;
     memcpy(order.name, job->name, sizeof order.name);
     memcpy(order.owner, job->owner, sizeof order.owner);
-    memcpy(order.db, catalog_database_by_id(catalog, job->db)->name, sizeof order.db);
+    const struct database *db = catalog_stored_database(catalog, job->db);
+    if (db != NULL) /* an export is withdrawn even after a purge */
+        memcpy(order.db, db->name, sizeof order.db);
     if (job->kind == EXPORT_JOB)
         snprintf(order.cluster, sizeof order.cluster, "%s", view->state->cluster_uuid);
-    if (!job->lake.is_database) {
+    if (table != NULL) {
         order.schema = table->schema.id;
         memcpy(order.target.name, table->name, sizeof order.target.name);
     }
@@ -649,7 +660,8 @@ uint64_t export_lag_seconds(const struct state *state, const struct job *job, ui
 
         longest = MAX(longest, seconds);
     }
-    if (job_has_ended(job) || !table_is_live(table) ||
+    if (job_has_ended(job) ||
+        export_current_table(state, jobs_definition(&state->jobs, job), job) == NULL ||
         (progress->number > 0 && progress->version >= table->visible))
         return longest;
     if (progress->number > 0 && progress->version + 1 >= table->retention.horizon)
@@ -703,6 +715,32 @@ static bool is_in_round(const struct job_view *view, const struct job *job)
            view->find(view->data, database)->round.is_done;
 }
 
+/* Completes the order with the table's savepoints and the job's hold, and sends it. */
+static void start_round(const struct job_view *view, struct job_planner *planner,
+                        const struct table *table, struct msg_task order)
+{
+    const struct table_retention *retention = &table->retention;
+    const struct job *job = job_of(view, planner);
+    struct export_tag tags[SAVEPOINTS_MAX];
+    partition_id origins[PARTITIONS_MAX];
+
+    _Static_assert((int)TASK_TAGS_MAX >= SAVEPOINTS_MAX, "every savepoint becomes a tag");
+    for (uint32_t i = 0; i < retention->savepoint_count; i++) {
+        memcpy(tags[i].name, retention->savepoints[i].name, sizeof tags[i].name);
+        tags[i].version = retention->savepoints[i].version;
+    }
+    order.tags = tags;
+    order.tag_count = retention->savepoint_count;
+    if (job->lake.keep_dropped_partitions && table->schema.key_model == KEY_DUPLICATE) {
+        order.next_partition = view->state->next_partition;
+        order.origins = origins;
+        for (uint32_t i = 0; i < table->partitions.count; i++)
+            origins[order.origin_count++] = partition_origin(&table->partitions.list[i]);
+    }
+    order.lake.progress.version = export_held_version(table, job);
+    start_task(view, planner, order);
+}
+
 static void plan_export(const struct job_view *view, struct job_planner *planner)
 {
     const struct job *job = job_of(view, planner);
@@ -720,7 +758,9 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
         return;
     const uint64_t savepoints = sum_savepoints(retention);
     const uint64_t name = follows_names(view, job) ? sum_name(table) : 0;
-    const bool is_current = job->lake.progress.number > 0 && job->lake.progress.version >= version;
+    const bool is_current = job->lake.progress.number > 0 &&
+                            job->lake.progress.version >= version &&
+                            !job->lake.progress.is_withdrawn;
     planner->round.is_first = job->lake.is_table_job && job->lake.progress.number == 0;
     const bool is_unchanged =
         planner->round.version == version && planner->round.savepoints == savepoints &&
@@ -743,31 +783,58 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
         return;
     }
 
-    _Static_assert((int)TASK_TAGS_MAX >= SAVEPOINTS_MAX, "every savepoint becomes a tag");
-    struct export_tag tags[SAVEPOINTS_MAX];
-    partition_id origins[PARTITIONS_MAX];
-    struct msg_task order = {
-        .lake = job->lake, .tag_count = retention->savepoint_count, .tags = tags};
+    start_round(view, planner, table,
+                (struct msg_task){.lake = job->lake, .work = planner->round.work});
+}
 
-    for (uint32_t i = 0; i < retention->savepoint_count; i++) {
-        memcpy(tags[i].name, retention->savepoints[i].name, sizeof tags[i].name);
-        tags[i].version = retention->savepoints[i].version;
+/* Withdraws the job's table, also while the job is paused. Then ends the job of a purged or excluded
+ * table. */
+static void plan_withdrawal(const struct job_view *view, struct job_planner *planner)
+{
+    const struct state *state = view->state;
+    const struct job *job = job_of(view, planner), *database = jobs_definition(&state->jobs, job);
+    const struct table *table = catalog_stored_table(&state->catalog, job->targets[0].table);
+    const bool is_in_set = job->lake.round.name[0] != '\0' || job->lake.set.name[0] != '\0';
+    const bool gets_sets = job->lake.is_table_job && database->state == JOB_RUNNING &&
+                           catalog_database_by_id(&state->catalog, job->db) != NULL;
+    const bool is_final = table == NULL || job_excludes(database, table->name);
+
+    if (gets_sets && (is_in_set || !view->find(view->data, database)->round.is_done))
+        return; /* set.json may still name the folder */
+    if (is_final && !is_in_set && export_may_end(view, job)) {
+        if (view->may_cancel && job->lake.is_table_job)
+            propose(view, planner, COMMAND_LOAD_JOB_CANCEL, (struct command_job_step){0});
+        else if (view->may_cancel)
+            give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "table %s was dropped",
+                    job->targets[0].name);
+        return;
     }
-    if (job->lake.keep_dropped_partitions && table->schema.key_model == KEY_DUPLICATE) {
-        order.next_partition = view->state->next_partition;
-        order.origins = origins;
-        for (uint32_t i = 0; i < table->partitions.count; i++)
-            origins[order.origin_count++] = partition_origin(&table->partitions.list[i]);
-    }
-    order.lake.progress.version = export_held_version(table, job);
-    start_task(view, planner, order);
+    planner->round.is_first = false;
+    if (planner->slots[0].task == 0 && planner->slots[0].failures == 0)
+        planner->slots[0].due_ms = 0; /* the interval is only for rounds */
+    if (!is_ready(view, &planner->slots[0]) || is_idle(view, planner) || view->nodes->count == 0 ||
+        awaits_turn(planner,
+                    view->now_ms + (job->lake.progress.is_withdrawn ? CURRENT_EXPORT_DELAY_MS : 0)))
+        return;
+    const struct msg_task order = {.lake = job->lake,
+                                   .work = planner->round.work,
+                                   .has_successor = export_has_successor(state, job)};
+    planner->round.is_done = false;
+    if (order.work == EXPORT_WORK_LAST_ROUND)
+        start_round(view, planner, table, order);
+    else
+        start_task(view, planner, order);
 }
 
 static void write_set(const struct job_view *view, struct job_planner *planner)
 {
     const struct job *job = job_of(view, planner);
     struct msg_task order = {.lake = job->lake, .database = job->db};
+    struct buf names = BUF_INIT;
 
+    export_list_due_names(view, planner, &names);
+    order.names = (void *)names.data;
+    order.name_count = (uint32_t)(names.len / sizeof *order.names);
     database_export_print_set(view->state, job, &order.set);
     TG_CHECK_MEMORY(order.set.err == 0);
     planner->round.needs_recheck |= !planner->round.is_done;
@@ -779,6 +846,7 @@ static void write_set(const struct job_view *view, struct job_planner *planner)
                 "the list of the database's tables exceeds %d bytes; export its tables one by one",
                 TASK_METADATA_BYTES_MAX);
     buf_close(&order.set);
+    buf_close(&names);
 }
 
 static uint64_t failing_ms(const void *data, const struct job *job)
@@ -840,7 +908,8 @@ static bool lacks_target(const struct job_view *view, struct job_planner *planne
     const struct job *job = job_of(view, planner);
 
     if (job->lake.is_database) {
-        if (catalog_stored_database(catalog, job->db) == NULL && view->may_cancel)
+        if (catalog_stored_database(catalog, job->db) == NULL && view->may_cancel &&
+            export_may_end(view, job))
             give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "its database was dropped");
         return catalog_database_by_id(catalog, job->db) == NULL;
     }
@@ -859,7 +928,7 @@ static bool lacks_target(const struct job_view *view, struct job_planner *planne
         }
         if (job->kind == EXPORT_JOB && (table != NULL || job->lake.is_table_job))
             planner->error[0] = '\0';
-        else if (view->may_cancel)
+        else if (view->may_cancel && (job->kind != EXPORT_JOB || export_may_end(view, job)))
             give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "table %s was dropped",
                     job->targets[i].name);
         return true;
@@ -874,7 +943,15 @@ void job_planner_plan(const struct job_view *view, struct job_planner *planner)
     for (uint32_t i = 0; i <= JOB_PROBE_SLOT; i++)
         if (planner->slots[i].task != 0)
             poll_task(view, planner, &planner->slots[i]);
-    if (planner->proposals > 0 || lacks_target(view, planner) || job->state != JOB_RUNNING)
+    if (planner->proposals > 0)
+        return;
+    if (job->kind == EXPORT_JOB && !job->lake.is_database)
+        export_update_work(view, planner);
+    if (export_work_withdraws(planner->round.work)) {
+        plan_withdrawal(view, planner);
+        return;
+    }
+    if (lacks_target(view, planner) || job->state != JOB_RUNNING)
         return;
     if (job->outdated) {
         give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", job->reason);

@@ -22,6 +22,8 @@ enum {
     EXPORT_BACKOFF_MS_MAX = 60000,
     /* An idle export checks its location at least once in so many intervals. */
     EXPORT_CHECK_INTERVALS = 60,
+    /* For how long the exports of a purged database, which no statement can stop, are retried. */
+    EXPORT_ORPHAN_MS = 3600000,
     BROKER_LOADS_MAX = 8,      /* at a time; later ones wait */
     EXPORT_ROUNDS_PER_NODE = 4 /* at a time, on average; later ones wait */
 };
@@ -71,6 +73,8 @@ struct job_planner {
         uint64_t savepoints;       /* a checksum */
         uint64_t name;             /* of a table job, likewise: a checksum */
         uint32_t feature_level;    /* likewise; a round after an upgrade updates the metadata */
+        enum export_work work;     /* of the last task */
+        uint64_t late_until_ms;    /* until when a lost task may still write */
         bool needs_recheck;        /* see EXPORT_RECHECK_MS */
         bool is_check;             /* the round began without a change of the table */
         uint32_t hard_failures;    /* those of the slot's failures that were TASK_FAILED */
@@ -82,6 +86,8 @@ struct job_planner {
     /* Database export. Its only task checks the location and the catalog, and writes the consistent set. */
     uint64_t next_round_ms;
     uint32_t paused_tables;
+    uint64_t names;            /* the last result of database_export_list_names() */
+    uint64_t names_recheck_ms; /* when to send those names once more; 0 for never */
 };
 
 struct job_nodes {

@@ -215,15 +215,15 @@ static void add_object(struct status_source *source, const struct catalog *catal
     const struct database *db = catalog_stored_database(catalog, db_of_object);
     struct status_facts *facts = &source->facts;
 
-    if (db == NULL)
+    if (db == NULL && !object.export_fails) /* an export is withdrawn even after a purge */
         return;
     if (facts->object_count == source->capacity) {
         source->capacity = MAX(16, 2 * source->capacity);
         facts->objects = tg_must_reallocarray(facts->objects, source->capacity, sizeof object);
     }
-    memcpy(object.db, db->name, sizeof object.db);
+    (void)snprintf(object.db, sizeof object.db, "%s", db != NULL ? db->name : "(purged)");
     (void)snprintf(object.table, sizeof object.table, "%s", table != NULL ? table->name : "*");
-    object.is_for_admins |= !table_is_live(table) || db->id == SYSTEM_DB_ID;
+    object.is_for_admins |= !table_is_live(table) || db_of_object == SYSTEM_DB_ID;
     object.name = name != NULL ? tg_must_strdup(name) : NULL;
     object.label = object.label != NULL ? tg_must_strdup(object.label) : NULL;
     object.detail = object.detail != NULL ? tg_must_strdup(object.detail) : NULL;
@@ -468,10 +468,11 @@ static void collect_export(struct status_source *source, const struct state *sta
     const bool rewrites = !fails && job->state == JOB_RUNNING && !job->lake.merge_on_read &&
                           table != NULL && table->schema.key_model != KEY_DUPLICATE &&
                           done->bytes_rewritten > done->bytes_written / 2;
+    const bool is_settled = table == NULL && job_daemon_find(*source->jobs, job)->error[0] == '\0';
 
     /* A table job is listed only for what its database export does not show. */
     if (job->lake.is_table_job &&
-        (table == NULL || !(fails || rewrites) || jobs_definition(&state->jobs, job)->failed))
+        (is_settled || !(fails || rewrites) || jobs_definition(&state->jobs, job)->failed))
         return;
     if (fails || late_s > (rewrites ? STATUS_EXPORT_REWRITING_LATE_S : STATUS_EXPORT_LATE_S))
         add_job(source, &state->catalog, job,

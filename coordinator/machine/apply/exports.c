@@ -66,7 +66,8 @@ const struct job *export_of(const struct state *state, const struct table *table
     for (uint32_t i = 0; i < table->retention.hold_count; i++) { /* oldest first */
         const struct job *job = export_with_hold(state, &table->retention.holds[i]);
 
-        if (job == NULL || job->lake.progress.number == 0)
+        if (job == NULL || job->lake.progress.number == 0 ||
+            job_excludes(jobs_definition(&state->jobs, job), table->name))
             continue;
         if (!export_is_trusted(state, job))
             untrusted = job;
@@ -97,6 +98,14 @@ const struct job *export_table_job(const struct state *state, const struct job *
     return NULL;
 }
 
+const struct table *export_current_table(const struct state *state, const struct job *definition,
+                                         const struct job *job)
+{
+    const struct table *table = catalog_live_table(&state->catalog, job->targets[0].table);
+
+    return table != NULL && !job_excludes(definition, table->name) ? table : NULL;
+}
+
 bool export_may_retry(const struct job *job, const struct table *table)
 {
     const struct schema_history *history = &table->history;
@@ -110,8 +119,10 @@ struct export_point export_next_set(const struct job *job)
     const struct export_progress *done = &job->lake.progress;
     struct export_point point = job->lake.round;
 
-    if (job->state != JOB_RUNNING || done->number == 0 || done->version != point.version)
+    if (job->state != JOB_RUNNING || done->number == 0 || done->version != point.version ||
+        done->is_withdrawn)
         point.time_us = point.version = 0;
+    point.has_alias = done->has_alias;
     return point;
 }
 
@@ -259,19 +270,30 @@ int export_check_schema(const struct state *state, const struct table *table,
     return 0;
 }
 
+bool export_hints_differ(const struct export_progress *a, const struct export_progress *b)
+{
+    return a->has_alias != b->has_alias || a->is_withdrawn != b->is_withdrawn;
+}
+
 int apply_export_advance(struct state *state, const struct command_job_step *command,
                          struct apply_result *result)
 {
     struct job *job = jobs_find(&state->jobs, command->batch.job);
     const struct export_progress *round = &command->exported;
 
-    if (job == NULL || job->kind != EXPORT_JOB || job->state != JOB_RUNNING ||
-        job->generation != command->batch.generation)
+    if (job == NULL || job->kind != EXPORT_JOB || job->generation != command->batch.generation ||
+        (job->state != JOB_RUNNING && !round->is_withdrawn))
         return tg_fail(&result->msg, TG_STALE, "the job has changed or ended meanwhile");
-    const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
+    const struct table *table = catalog_stored_table(&state->catalog, job->targets[0].table);
     const struct export_progress old = job->lake.progress;
-    if (!table_is_live(table) || round->number <= old.number || round->version < old.version ||
-        round->version > table->visible)
+    if (round->number <= old.number && export_hints_differ(round, &old)) {
+        job->lake.progress.has_alias = round->has_alias;
+        job->lake.progress.is_withdrawn = round->is_withdrawn;
+        return 0;
+    }
+    const bool is_last_round = table != NULL && round->is_withdrawn;
+    if (!(table_is_live(table) || is_last_round) || round->number <= old.number ||
+        round->version < old.version || round->version > table->visible)
         return tg_fail(&result->msg, TG_STALE,
                        "metadata file %" PRIu64 " with version %" PRIu64
                        " does not follow the job's progress",
@@ -285,7 +307,7 @@ int apply_export_advance(struct state *state, const struct command_job_step *com
     if (hold != NULL) /* The version of a savepoint, or of an earlier job, may have expired. */
         hold->version = MAX(round->version, table->retention.horizon);
     /* So a job adds no more instants than its table has versions. */
-    if (round->version > old.version) {
+    if (round->version > old.version && table_is_live(table)) {
         struct instant *instant = instant_request(state, table, INSTANT_EXPORT, round->version);
 
         memcpy(instant->label, job->name, sizeof instant->label);

@@ -30,11 +30,17 @@ bool export_may_release_history(const struct state *state, const struct job *job
 /* The table job that a database export has for the table, or NULL. */
 const struct job *export_table_job(const struct state *state, const struct job *database,
                                    const struct table *table);
+/* The table of an export, or NULL if the table is dropped or excluded. `definition` is the result of
+ * jobs_definition() for the job. */
+const struct table *export_current_table(const struct state *state, const struct job *definition,
+                                         const struct job *job);
 /* Whether the schema has changed since a table job failed, which may have removed the cause. */
 bool export_may_retry(const struct job *job, const struct table *table);
 /* A table job's version and time in a consistent set that is made now. Both are 0 unless the job is
  * running and has completed its round. */
 struct export_point export_next_set(const struct job *job);
+/* Whether an alias or a withdrawal distinguishes the two. Both can change without a commit. */
+bool export_hints_differ(const struct export_progress *a, const struct export_progress *b);
 /* The version that the hold of a job on a live table keeps. */
 version_t export_held_version(const struct table *table, const struct job *job);
 /* Whether readers of our Iceberg catalog may be sent to the export's location. The owner chose that

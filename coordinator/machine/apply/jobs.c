@@ -540,8 +540,13 @@ int apply_load_job_cancel(struct state *state, const struct command_job_step *co
     struct job *job = jobs_find(&state->jobs, command->batch.job);
     if (job == NULL)
         return fail_stale(&result->msg);
+    const bool is_table_job = job->lake.is_table_job;
+    if (is_table_job && job->generation != command->batch.generation) /* it may be included again */
+        return fail_stale(&result->msg);
     job->failed = true;
     set_state(state, job, JOB_CANCELLED, command->reason);
+    if (is_table_job)
+        jobs_remove_ended_tables(&state->jobs);
     return 0;
 }
 
@@ -581,7 +586,7 @@ static bool would_miss_drop(const struct state *state, const struct job *job,
                             const struct table *table)
 {
     return job->lake.is_database && job->lake.keep_dropped_partitions && job->db == table->db &&
-           export_table_job(state, job, table) == NULL;
+           !job_excludes(job, table->name) && export_table_job(state, job, table) == NULL;
 }
 
 int jobs_prepare_drop(struct state *state, const struct table *table, struct tg_errmsg *msg)
@@ -616,7 +621,7 @@ static bool add_table_jobs(struct state *state, const struct database *db, uint6
         const struct job *database = jobs_find(&state->jobs, id);
 
         if (export_table_job(state, database, table) != NULL ||
-            export_check_room(state, table, 1, NULL) != 0)
+            job_excludes(database, table->name) || export_check_room(state, table, 1, NULL) != 0)
             continue;
         add_table_job(state, database, table);
         added++;
@@ -641,7 +646,7 @@ int apply_export_round(struct state *state, const struct command_job_step *comma
     job = jobs_find(&state->jobs, command->batch.job);
     job->lake.round.time_us = state_take_time(state);
     for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
-        const struct table *table = catalog_live_table(&state->catalog, t.job->targets[0].table);
+        const struct table *table = export_current_table(state, job, t.job);
         struct export_point *point = &t.job->lake.round;
 
         *point = (struct export_point){0};
@@ -674,7 +679,7 @@ int apply_export_set(struct state *state, const struct command_job_step *command
     job->lake.set = job->lake.round;
     for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
         t.job->lake.set = export_next_set(t.job);
-        if (t.job->lake.round.time_us == 0 &&
+        if (!state_has(state, FEATURE_EXPORT_WITHDRAWAL) && t.job->lake.round.time_us == 0 &&
             catalog_stored_table(&state->catalog, t.job->targets[0].table) == NULL) {
             set_state(state, t.job, JOB_CANCELLED, "");
             has_purged = true;

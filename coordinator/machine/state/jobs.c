@@ -101,6 +101,8 @@ static uint64_t job_bytes(const struct job *job)
         sizeof *job + properties_bytes(&job->source) + job->cursor_count * sizeof *job->cursors;
     if (job->lake.location != NULL)
         bytes += strlen(job->lake.location);
+    if (job->lake.excluded != NULL)
+        bytes += strlen(job->lake.excluded);
     for (uint32_t i = 0; i < job->target_count; i++) {
         const struct job_target *target = &job->targets[i];
         bytes += sizeof *target + properties_bytes(&target->headers);

@@ -17,6 +17,7 @@
 #include "coordinator/machine/state/backup_holds.h"
 #include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/table_schemas.h"
+#include "coordinator/machine/state/txn_access.h"
 #include "coordinator/machine/state/views.h"
 
 enum {
@@ -528,6 +529,11 @@ static int find_table(const struct state *state, const struct msg_read_point *me
             err = name_history_check(&state->names, database, message->table, message->bound.value,
                                      msg);
         return err != 0 ? err : catalog_find_table(database, message->table, table, msg);
+    }
+    const struct job *job = jobs_find(&state->jobs, ids->job);
+    if (job_may_read_dropped(state, job) && job->targets[0].table == ids->table) {
+        *table = catalog_stored_table(&state->catalog, ids->table);
+        return 0;
     }
     err = backup_find_table(state, ids->table, ids->user, table, msg);
     if (err == 0 && ids->partition != 0 &&

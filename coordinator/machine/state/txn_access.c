@@ -55,3 +55,21 @@ bool job_allows(const struct state *state, const struct job *job, const char *us
             return false;
     return true;
 }
+
+bool job_may_read_dropped(const struct state *state, const struct job *job)
+{
+    if (job == NULL || job->kind != EXPORT_JOB || job->state != JOB_RUNNING)
+        return false;
+    const struct table *table = catalog_stored_table(&state->catalog, job->targets[0].table);
+    if (table == NULL || table_is_live(table))
+        return false;
+    const struct database *db = catalog_stored_database(&state->catalog, table->db);
+    const uint64_t dropped_us =
+        table->recycled.dropped_us != 0 ? table->recycled.dropped_us : db->recycled.dropped_us;
+
+    /* A grant on the name may be meant for a later table. It counts only for a job that has run
+     * since before the drop, because the owner of such a job had the privilege at the drop. */
+    return job_allows(state, job, job->owner, PRIV_SELECT) ||
+           (job->changed_us < dropped_us &&
+            users_allow(&state->users, job->owner, PRIV_SELECT, db->name, table->name));
+}

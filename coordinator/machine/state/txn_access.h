@@ -23,6 +23,10 @@ bool txn_allows(const struct state *state, const struct txn *txn, const char *us
 bool job_allows(const struct state *state, const struct job *job, const char *user,
                 uint32_t any_of);
 
+/* Whether the job is a running export whose table is in the recycle bin, and may still read that
+ * table. The job may be NULL. */
+bool job_may_read_dropped(const struct state *state, const struct job *job);
+
 /* Whether the user may see why the transaction failed. The reason may quote rows. */
 bool txn_shows_reason(const struct state *state, const struct txn *txn, const char *user);
 

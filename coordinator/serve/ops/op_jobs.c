@@ -64,8 +64,7 @@ static int find_export(const struct op_call *call, const struct database *db,
         job != NULL ? catalog_table_by_id(&state->catalog, job->targets[0].table) : NULL;
     const char *name = table != NULL ? table->name : ""; /* which stands for the whole database */
 
-    if (job == NULL || (table == NULL && !job->lake.is_database) ||
-        !op_selects_job(call, job, PRIV_ALL))
+    if (job == NULL || !op_selects_job(call, job, PRIV_ALL))
         return fail_unknown(stmt, msg);
     if (stmt->kind == STATEMENT_CONTROL_JOBS && stmt->job.state != JOB_RUNNING)
         return op_owns_job(call, job) ? 0 : op_authorize(call, PRIV_ALTER, db->name, name, msg);

@@ -11,6 +11,7 @@
 #include "common/base/time_text.h"
 #include "common/source/export_location.h"
 #include "coordinator/leader/job/job_daemon.h"
+#include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/state/txn_access.h"
 #include "coordinator/serve/ops/op_call.h"
 #include "sql/expr/like.h"
@@ -382,6 +383,8 @@ static void export_properties(const struct row *row, struct json_writer *out)
     json_member_uint(out, "file_rows", job->lake.file_rows);
     json_member_bool(out, "keep_dropped_partitions", job->lake.keep_dropped_partitions);
     json_member_str(out, "write_mode", job->lake.merge_on_read ? "merge-on-read" : "copy-on-write");
+    if (job->lake.excluded != NULL)
+        json_member_str(out, "exclude_tables", job->lake.excluded);
     for (uint32_t i = 0; i < headers->count; i++)
         json_member_str(out, headers->list[i].name, headers->list[i].value);
     for (uint32_t i = 0; i < job->source.count; i++)
@@ -425,10 +428,14 @@ static struct export_progress sum_tables(const struct row *row, struct tg_errmsg
     unsigned failing = 0;
 
     for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, row->job, &t);) {
-        const struct table *table = catalog_live_table(&state->catalog, t.job->targets[0].table);
+        const struct table *table = export_current_table(state, row->job, t.job);
         const struct export_progress *done = &t.job->lake.progress;
-        const char *why = t.job->failed ? t.job->reason : planner_of(row->call, t.job)->error;
+        const char *why =
+            t.job->failed && table != NULL ? t.job->reason : planner_of(row->call, t.job)->error;
 
+        if (why[0] != '\0')
+            tg_fail(error, TG_IO, "could not export %u of its tables; %s: %s", ++failing,
+                    table != NULL ? table->name : t.job->targets[0].name, why);
         if (table == NULL)
             continue;
         sum.rows += done->rows;
@@ -437,9 +444,6 @@ static struct export_progress sum_tables(const struct row *row, struct tg_errmsg
         sum.rows_written += done->rows_written;
         sum.bytes_written += done->bytes_written;
         sum.bytes_rewritten += done->bytes_rewritten;
-        if (why[0] != '\0')
-            tg_fail(error, TG_IO, "could not export %u of its tables; %s: %s", ++failing,
-                    table->name, why);
     }
     if (failing == 0 || row->planner->error[0] != '\0')
         tg_fail(error, TG_IO, "%s", row->planner->error);
@@ -533,7 +537,7 @@ int op_list_jobs(const struct op_call *call, struct result *out, struct tg_errms
         const struct job *job = i < jobs->count ? &jobs->list[i] : &jobs->ended[i - jobs->count];
         const bool is_gone =
             job->lake.is_table_job &&
-            catalog_live_table(&op_state(call)->catalog, job->targets[0].table) == NULL;
+            export_current_table(op_state(call), jobs_definition(jobs, job), job) == NULL;
 
         if ((stmt->full || !is_gone) && op_selects_job(call, job, PRIV_ALL))
             rows[count++] = row_of(call, job);

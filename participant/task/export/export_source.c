@@ -10,6 +10,7 @@
 #include "common/base/fair_share.h"
 #include "common/source/export_location.h"
 #include "participant/export/lake_database.h"
+#include "participant/export/lake_hint.h"
 #include "participant/export/lake_round.h"
 
 enum {
@@ -68,18 +69,20 @@ static int write_set(const struct export_resources *resources, struct task *task
     if (err == 0)
         err = lake_database_write(&store, order->cluster, order->database, buf_slice(&order->set),
                                   msg);
+    if (err == 0)
+        err = lake_database_remove_hints(&store, order->names, order->name_count, msg);
     return err != 0 ? err : lake_catalog_check(&catalog, &store.s3, msg);
 }
 
 /* Directs the round of a table job to its version, its name in the catalog and its folder, whose URL is kept in
  * `location`. */
-static int enter_folder(struct job_export *lake, struct lake_round *round,
+static int enter_folder(struct job_export *lake, struct lake_round *round, bool may_choose,
                         char location[EXPORT_LOCATION_BYTES], struct tg_errmsg *msg)
 {
     char *folder = lake->progress.folder;
-    const int err = folder[0] != '\0'
-                        ? 0
-                        : lake_database_folder(&round->store, round->id, round->table, folder, msg);
+    const int err = folder[0] != '\0' ? 0
+                                      : lake_database_folder(&round->store, round->id, round->table,
+                                                             may_choose, folder, msg);
 
     round->store.location = export_location_join(lake->location, folder, location);
     round->until = &lake->round.version;
@@ -98,6 +101,47 @@ static bool is_read_again(const char *name)
     if (!iceberg_object_parse(name, &object, &kind))
         return iceberg_metadata_number(name) != 0;
     return kind == ICEBERG_STATE || kind == ICEBERG_KEYS || kind == ICEBERG_POSITIONS;
+}
+
+/* Runs the round of a live table, and then updates the table's alias if it has or needs one. */
+static int export_live(struct lake_round *round, const struct msg_task *order,
+                       struct export_progress *progress, struct lake_result *result,
+                       struct tg_errmsg *msg)
+{
+    int err = 0;
+
+    progress->is_withdrawn = false;
+    round->omits_hint = order->work == EXPORT_WORK_ALIASED_ROUND;
+    bool needs_alias = round->omits_hint || progress->has_alias;
+    if (order->lake.is_table_job && round->number == 0) { /* an earlier job may have left one */
+        err = lake_alias_find(&round->store, &needs_alias, msg);
+        round->omits_hint = needs_alias && strcmp(progress->folder, round->table) != 0;
+    }
+    if (err == 0)
+        err = lake_round_run(round, result, msg);
+    if (!needs_alias)
+        return err;
+    if (err == 0 && (err = lake_alias_update(&round->store, result->number, msg)) == 0)
+        progress->has_alias = true;
+    else /* the set must not name a snapshot that the alias lacks */
+        *result = (struct lake_result){0};
+    return err;
+}
+
+/* Withdraws a table, and then runs its last round if the order asks for one. */
+static int withdraw(struct lake_round *round, const struct msg_task *order,
+                    struct export_progress *progress, struct lake_result *result,
+                    struct tg_errmsg *msg)
+{
+    const int err = lake_withdraw(round, order->has_successor, msg);
+
+    progress->is_withdrawn = true; /* perhaps in part */
+    if (err != 0 || order->work != EXPORT_WORK_LAST_ROUND)
+        return err;
+    round->is_dropped = round->omits_hint = true;
+    round->until = NULL;
+    round->catalog.settings.type = CATALOG_NONE;
+    return lake_round_run(round, result, msg);
 }
 
 static int run_round(const struct export_resources *resources, struct task *task,
@@ -138,9 +182,13 @@ static int run_round(const struct export_resources *resources, struct task *task
     round.store.cache = resources->cache;
     round.store.is_cached = is_read_again;
     if (err == 0 && lake.is_table_job)
-        err = enter_folder(&lake, &round, location, msg);
-    if (err == 0)
-        err = lake_round_run(&round, &result, msg);
+        err = enter_folder(&lake, &round, order->work != EXPORT_WORK_WITHDRAW, location, msg);
+    if (err == TG_NOT_FOUND && order->work == EXPORT_WORK_WITHDRAW) /* it never got a folder */
+        err = 0;
+    else if (err == 0 && export_work_withdraws(order->work))
+        err = withdraw(&round, order, &lake.progress, &result, msg);
+    else if (err == 0)
+        err = export_live(&round, order, &lake.progress, &result, msg);
     free(tags);
     task->reply.exported = (struct export_progress){.number = result.number,
                                                     .version = result.version,
@@ -151,6 +199,8 @@ static int run_round(const struct export_resources *resources, struct task *task
                                                     .bytes_written = result.bytes_written,
                                                     .bytes_rewritten = result.bytes_rewritten,
                                                     .used_percent = result.used_percent};
+    task->reply.exported.has_alias = lake.progress.has_alias;
+    task->reply.exported.is_withdrawn = lake.progress.is_withdrawn;
     memcpy(task->reply.exported.folder, lake.progress.folder, EXPORT_FOLDER_BYTES);
     const uint64_t now_us = clock_wall_us(task->loads->clock);
     if (result.due_us != 0)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rounds and the consistent sets of a database export. */
 #include "coordinator/leader/job/database_export.h"
+#include "coordinator/machine/state/read_point.h"
 #include "tests/unit/coordinator/leader/job/job_fixture.h"
 
 #define EXPORT                                                                                   \
@@ -236,14 +237,90 @@ static void test_statements_reach_all_tables(void **state)
     sql("STOP EXPORT other");
 }
 
+static void finish_withdrawal(const char *table)
+{
+    struct call *call = task_of(table);
+
+    assert_non_null(call);
+    assert_int_equal(call->order.work, EXPORT_WORK_WITHDRAW);
+    answer(call, (struct msg_task_reply){.outcome = TASK_DONE, .exported.is_withdrawn = true});
+    assert_null(task_of(table));
+}
+
+static void test_a_withdrawal_outlasts_late_tasks(void **state)
+{
+    (void)state;
+    start();
+    sql("DROP TABLE t FORCE");
+    assert_null(task_of("t")); /* set.json still names it */
+    expect_set("{" ENTRY("u", 0) "}");
+    fail_table("t", TASK_FAILED);
+    expect("SHOW EXPORT", "could not export 1 of its tables; t:");
+    change_leader();
+    finish(task_of(""));
+    finish_withdrawal("t");
+    assert_int_equal(jobs()->count, 3);
+    fake_clock_advance_ms(&f.scene.clock, EXPORT_RECHECK_MS);
+    finish(task_of(""));
+    finish_withdrawal("t");
+    assert_int_equal(jobs()->count, 2);
+}
+
+static void test_an_excluded_table_loses_its_hold(void **state)
+{
+    (void)state;
+    start();
+    expect("CREATE EXPORT x ON t TO 's3://b/x' PROPERTIES ('exclude_tables' = 'u')", "only for a");
+    sql("PAUSE EXPORT e");
+    expect("ALTER EXPORT e PROPERTIES ('exclude_tables' = 'u, t*')", "wildcards");
+    sql("ALTER EXPORT e PROPERTIES ('exclude_tables' = 't')");
+    sql("RESUME EXPORT e");
+    finish(task_of(""));
+    expect_set("{" ENTRY("u", 0) "},\"missing\":[]");
+    for (struct call *call; (call = task_of("t")) != NULL;) /* one may be from the pause */
+        answer(call, (struct msg_task_reply){.outcome = TASK_DONE});
+    fake_clock_advance_ms(&f.scene.clock, EXPORT_RECHECK_MS);
+    finish(task_of(""));
+    finish_withdrawal("t");
+    assert_int_equal(coordinator_scene_table(&f.scene, "t")->retention.hold_count, 0);
+}
+
+static bool can_read(table_id table, uint64_t job)
+{
+    const struct msg_read_point request = {.by_id = {.table = table, .user = "root", .job = job}};
+    struct msg_read_point_reply reply = {0};
+    const int err = catalog_read_point(coordinator_scene_state(&f.scene), &(struct time_lookup){0},
+                                       &request, 0, &reply, NULL);
+
+    msg_read_point_reply_close(&reply);
+    return err == 0;
+}
+
+static void test_only_its_export_reads_a_dropped_table(void **state)
+{
+    struct command drop = {.type = COMMAND_DROP_TABLE, .name = {"d", "t", .recycle_s = 60}};
+    const table_id table = coordinator_scene_table(&f.scene, "t")->id;
+
+    (void)state;
+    start();
+    assert_int_equal(fake_consensus_do(f.scene.fake, &drop).err, 0);
+    assert_false(can_read(table, 0));
+    for (uint32_t i = 0; i < jobs()->count; i++)
+        assert_int_equal(can_read(table, jobs()->list[i].id), i == 1);
+    sql("PAUSE EXPORT e");
+    assert_false(can_read(table, jobs()->list[1].id));
+}
+
 static void test_purging_removes_jobs(void **state)
 {
     (void)state;
     start();
     sql("DROP TABLE t FORCE");
     expect_set("{" ENTRY("u", 0) "},\"missing\":[]");
+    finish_withdrawal("t");
     assert_int_equal(jobs()->count, 2);
     sql("DROP DATABASE d FORCE");
+    finish_withdrawal("u");
     assert_null(task_of(""));
     assert_int_equal(jobs()->count, 0);
 }
@@ -309,6 +386,9 @@ int main(void)
         TEST(test_tables_wait_until_the_set_is_written),
         TEST(test_a_table_without_room_is_missing),
         TEST(test_purging_removes_jobs),
+        TEST(test_a_withdrawal_outlasts_late_tasks),
+        TEST(test_an_excluded_table_loses_its_hold),
+        TEST(test_only_its_export_reads_a_dropped_table),
         TEST(test_the_first_round_has_all_of_many_tables),
         TEST(test_it_needs_privileges_on_the_database),
     };

@@ -279,6 +279,12 @@ static void test_export_and_its_table(void **state)
     sql("DROP TABLE w");
     sql("DROP TABLE t"); /* without a recycle bin */
     run();
+    for (int tick = 0; tick < 8; tick++) { /* the rounds in progress, and then the withdrawals */
+        for (struct call *call = f.calls; call < f.calls + f.call_count; call++)
+            if (call->done != NULL)
+                answer(call, (struct msg_task_reply){.outcome = TASK_DONE});
+        run();
+    }
     expect("SHOW EXPORT", "data:[]");
 }
 

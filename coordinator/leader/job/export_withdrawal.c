@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The work follows from the replicated state alone, so a new leader continues it. */
+#include "coordinator/leader/job/export_withdrawal.h"
+
+#include <string.h>
+
+#include "common/base/check.h"
+#include "coordinator/leader/job/database_export.h"
+#include "coordinator/machine/apply/exports.h"
+#include "coordinator/machine/state/txn_access.h"
+
+/* The live table with this name in the job's database, unless that is the job's own table. */
+static const struct table *other_table(const struct state *state, const struct job *job,
+                                       const char *name)
+{
+    const struct database *db = catalog_database_by_id(&state->catalog, job->db);
+    const struct table *table = db != NULL ? catalog_table(db, name) : NULL;
+
+    return table != NULL && table->id != job->targets[0].table ? table : NULL;
+}
+
+static enum export_work choose_work(const struct state *state, const struct job *job)
+{
+    const struct table *table = catalog_stored_table(&state->catalog, job->targets[0].table);
+    const struct job *definition = jobs_definition(&state->jobs, job);
+    const struct export_progress *done = &job->lake.progress;
+
+    /* An outdated job is from a backup, and has the location of the original. */
+    if (!state_has(state, FEATURE_EXPORT_WITHDRAWAL) || definition->outdated)
+        return EXPORT_WORK_ROUND;
+    if (table == NULL || job_excludes(definition, table->name))
+        return EXPORT_WORK_WITHDRAW;
+    if (!table_is_live(table))
+        return done->version < table->visible && table->schema.ttl.seconds == 0 &&
+                       job_may_read_dropped(state, job)
+                   ? EXPORT_WORK_LAST_ROUND
+                   : EXPORT_WORK_WITHDRAW;
+    if (!job->lake.is_table_job) {
+        const bool is_paused_for_name = job->state == JOB_PAUSED && job->failed &&
+                                        job->failed_at == 0 &&
+                                        other_table(state, job, job->targets[0].name) != NULL;
+
+        return is_paused_for_name ? EXPORT_WORK_WITHDRAW : EXPORT_WORK_ROUND;
+    }
+    const bool has_lost_name = strcmp(table->name, done->folder) != 0 &&
+                               (done->has_alias || other_table(state, job, done->folder) != NULL);
+    return has_lost_name ? EXPORT_WORK_ALIASED_ROUND : EXPORT_WORK_ROUND;
+}
+
+bool export_has_successor(const struct state *state, const struct job *job)
+{
+    const struct table *own = catalog_table_by_id(&state->catalog, job->targets[0].table);
+    const struct table *other =
+        other_table(state, job, own != NULL ? own->name : job->targets[0].name);
+    const struct job *database = jobs_definition(&state->jobs, job);
+
+    if (!job->lake.is_table_job || other == NULL || job_excludes(database, other->name))
+        return false;
+    const struct job *next = export_table_job(state, database, other);
+    return next != NULL && next->state == JOB_RUNNING && next->lake.progress.number > 0;
+}
+
+void export_update_work(const struct job_view *view, struct job_planner *planner)
+{
+    const enum export_work work =
+        choose_work(view->state, jobs_find(&view->state->jobs, planner->job));
+    struct job_slot *slot = &planner->slots[0];
+
+    if (slot->task != 0 || work == planner->round.work)
+        return;
+    planner->round.work = work;
+    planner->round.is_done = false;
+    planner->round.needs_recheck = true;
+    slot->due_ms = slot->failures = planner->round.hard_failures = 0;
+}
+
+bool export_may_end(const struct job_view *view, const struct job *job)
+{
+    const struct job_planner *planner = view->find(view->data, job);
+    const struct job_slot *slot = &planner->slots[0];
+
+    if (!state_has(view->state, FEATURE_EXPORT_WITHDRAWAL) || job->outdated)
+        return true;
+    if (job->lake.is_database) {
+        for (struct table_jobs t = {0}; jobs_next_table(&view->state->jobs, job, &t);)
+            if (!export_may_end(view, t.job))
+                return false;
+        return true;
+    }
+    if (planner->round.work != EXPORT_WORK_WITHDRAW)
+        return false;
+    if (slot->failures == 0)
+        return planner->round.is_done && slot->started_ms >= planner->round.late_until_ms;
+    return job->lake.progress.number == 0 ||
+           (catalog_stored_database(&view->state->catalog, job->db) == NULL &&
+            view->now_ms >= planner->round.failing_since_ms + EXPORT_ORPHAN_MS);
+}
+
+void export_list_due_names(const struct job_view *view, struct job_planner *planner,
+                           struct buf *names)
+{
+    const uint64_t sum =
+        database_export_list_names(view->state, jobs_find(&view->state->jobs, planner->job), names);
+
+    TG_CHECK_MEMORY(names->err == 0);
+    if (sum != planner->names || planner->slots[0].failures > 0)
+        planner->names_recheck_ms = view->now_ms + EXPORT_RECHECK_MS;
+    else if (planner->names_recheck_ms != 0 && view->now_ms >= planner->names_recheck_ms)
+        planner->names_recheck_ms = 0;
+    else
+        buf_clear(names);
+    planner->names = sum;
+}
