@@ -74,6 +74,30 @@ static bool exists(struct iceberg_object list)
     return access(test_dir_path(&dir, name, path), F_OK) == 0;
 }
 
+/* So many files that some are uploaded in the background. */
+static void test_closing_deletes_only_files_after_the_checkpoint(void **state)
+{
+    enum { FILES = 40, CHECKPOINTED = 20 };
+    struct lake_location l = load();
+    struct iceberg_object files[FILES];
+    struct buf bytes = BUF_INIT;
+
+    (void)state;
+    buf_append_str(&bytes, "contents");
+    for (int i = 0; i < FILES; i++) {
+        if (i == CHECKPOINTED)
+            assert_int_equal(lake_location_add_private(&l, (struct iceberg_object){.number = 1},
+                                                       ICEBERG_CHECKPOINT, &bytes, NULL),
+                             0);
+        files[i] = lake_location_name(&l);
+        assert_int_equal(lake_location_add(&l, files[i], ICEBERG_MANIFEST_LIST, &bytes, NULL), 0);
+    }
+    lake_location_close(&l);
+    for (int i = 0; i < FILES; i++)
+        assert_int_equal(exists(files[i]), i < CHECKPOINTED);
+    buf_close(&bytes);
+}
+
 static void test_one_writer_wins(void **state)
 {
     struct lake_location a = load(), b = load();
@@ -385,6 +409,7 @@ static void test_golden_keys_and_positions(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        IN_DIR(test_closing_deletes_only_files_after_the_checkpoint),
         IN_DIR(test_one_writer_wins),
         IN_DIR(test_task_from_before_the_catalog_stops),
         IN_DIR(test_files_of_a_catalog_are_foreign_only_without_ours),
