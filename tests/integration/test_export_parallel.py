@@ -67,7 +67,9 @@ def test_converter_is_overtaken(cluster, tmp_path, ending):
     """The first converter continues, or dies, only after another has ended."""
     script = f"""
         if mkdir first 2>/dev/null; then
-            until [ -s other ] && [ ! -e /proc/$(head -1 other) ]; do sleep 0.05; done
+            until [ -s other ] && [ ! -e /proc/$(head -1 other) ]; do
+                kill -0 $PPID && sleep 0.05 || exit
+            done
             {ending}
         fi
         echo $$ >>other"""
