@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "formats/iceberg/iceberg_schema.h"
@@ -455,12 +456,21 @@ int iceberg_read_properties(struct slice metadata, struct iceberg_properties *pr
     const int err = json_doc_parse(metadata.data, metadata.len, NULL, &doc, NULL);
 
     if (err != 0)
-        return err == TG_NOMEM ? err : TG_CONFLICT;
+        return err == TG_NOMEM ? err : TG_CORRUPT;
+    const struct json_value *root = json_doc_root(doc);
+    const int not_ours = json_value_kind(root) == JSON_OBJECT ? TG_CONFLICT : TG_CORRUPT;
+    char number[24];
+
+    ascii_copy(number, sizeof number,
+               json_value_text(json_value_get(root, "last-sequence-number")));
+    properties->commit = json_value_count(json_value_get(root, "metadata-log")) == 0
+                             ? strtoull(number, NULL, 10)
+                             : 0;
     const struct slice id = property_of(doc, STATE_PROPERTY);
     if (id.len == sizeof text - 1)
         memcpy(text, id.data, id.len);
     properties->gc_enabled = !slice_equal_str(property_of(doc, ICEBERG_GC_PROPERTY), "false");
     json_doc_close(doc);
     properties->state_id = strtoull(text, &end, 16);
-    return end == text + sizeof text - 1 ? 0 : TG_CONFLICT;
+    return end == text + sizeof text - 1 ? 0 : not_ours;
 }

@@ -36,9 +36,10 @@ void iceberg_write_metadata(const struct iceberg_state *state, struct buf *out);
 struct iceberg_properties {
     uint64_t state_id;
     bool gc_enabled; /* true in the metadata that 0.3.0 and earlier wrote */
+    uint64_t commit; /* the number that we gave it; 0 if another program has derived it from ours */
 };
-/* Reads the properties of untrusted metadata. Returns 0, TG_NOMEM, or TG_CONFLICT if the metadata is
- * not ours. */
+/* Reads the properties of untrusted metadata. Returns 0, TG_NOMEM, TG_CORRUPT if the metadata is not
+ * a JSON object, or TG_CONFLICT if it is not ours. */
 int iceberg_read_properties(struct slice metadata, struct iceberg_properties *properties);
 
 #endif

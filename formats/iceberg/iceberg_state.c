@@ -125,11 +125,12 @@ void iceberg_object_name(struct iceberg_object object, enum iceberg_kind kind,
                                           [ICEBERG_KEYS] = ".keys",
                                           [ICEBERG_POSITIONS] = ".positions",
                                           [ICEBERG_CHECKPOINT] = ".checkpoint",
+                                          [ICEBERG_HIDDEN_STATE] = ".state",
                                           [ICEBERG_SCRATCH] = ".tmp"};
 
-    snprintf(name, ICEBERG_NAME_BYTES, "%s/%" PRIu64 "-%016" PRIx64 "%s",
-             kind == ICEBERG_DATA || kind == ICEBERG_DELETES ? "data" : "metadata", object.number,
-             object.id, endings[kind]);
+    snprintf(name, ICEBERG_NAME_BYTES, "%s/%s%" PRIu64 "-%016" PRIx64 "%s",
+             kind == ICEBERG_DATA || kind == ICEBERG_DELETES ? "data" : "metadata",
+             kind == ICEBERG_HIDDEN_STATE ? "_" : "", object.number, object.id, endings[kind]);
 }
 
 bool iceberg_object_parse(const char *name, struct iceberg_object *object, enum iceberg_kind *kind)
@@ -139,7 +140,7 @@ bool iceberg_object_parse(const char *name, struct iceberg_object *object, enum 
 
     if (slash == NULL)
         return false;
-    object->number = strtoull(slash + 1, &end, 10);
+    object->number = strtoull(slash + (slash[1] == '_' ? 2 : 1), &end, 10);
     object->id = *end == '-' ? strtoull(end + 1, NULL, 16) : 0;
     for (*kind = ICEBERG_DATA; *kind <= ICEBERG_SCRATCH; (*kind)++) {
         iceberg_object_name(*object, *kind, printed);
@@ -222,7 +223,7 @@ void iceberg_retire(struct iceberg_state *state, struct iceberg_object object, u
 {
     if (object.number != 0)
         *ICEBERG_APPEND(state->retired, state->retired_count) =
-            (struct iceberg_retired){object, until};
+            (struct iceberg_retired){.object = object, .until = until};
 }
 
 static bool may_expire(const struct iceberg_state *state, const struct iceberg_snapshot *snapshot)
@@ -382,10 +383,17 @@ int iceberg_index_objects(const struct iceberg_state *state, struct buf *live)
     return live->err;
 }
 
+size_t iceberg_index_find(struct slice index, struct iceberg_object object)
+{
+    const uint8_t *found =
+        bsearch(&object, index.data, index.len / sizeof object, sizeof object, compare_objects);
+
+    return found != NULL ? (size_t)(found - index.data) / sizeof object : SIZE_MAX;
+}
+
 bool iceberg_index_has(struct slice index, struct iceberg_object object)
 {
-    return bsearch(&object, index.data, index.len / sizeof object, sizeof object,
-                   compare_objects) != NULL;
+    return iceberg_index_find(index, object) != SIZE_MAX;
 }
 
 bool iceberg_is_garbage(const struct iceberg_state *state, struct slice live, const char *name)

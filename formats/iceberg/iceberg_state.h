@@ -42,7 +42,8 @@ enum iceberg_kind {
     /* Only Tidegate reads these; see lake_keys.h. Positions have the identity of their delete file. */
     ICEBERG_KEYS,
     ICEBERG_POSITIONS,
-    ICEBERG_CHECKPOINT, /* its id is 0 */
+    ICEBERG_CHECKPOINT,   /* its id is 0 */
+    ICEBERG_HIDDEN_STATE, /* a state whose name starts with '_', which Iceberg's cleaners skip */
     ICEBERG_SCRATCH
 };
 
@@ -196,7 +197,8 @@ RECORD_DECLARE(iceberg_tag, ICEBERG_TAG_FIELDS);
 /* A data file or manifest that only the snapshots of the numbers [object.number, until) have. */
 #define ICEBERG_RETIRED_FIELDS(F)         \
     F(RAW(struct iceberg_object), object) \
-    F(UINT(uint64_t), until)
+    F(UINT(uint64_t), until)              \
+    F(ADDED(BOOL), has_delete_manifest) /* Feature level 4. */
 RECORD_DECLARE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
 
 #define ICEBERG_STATE_FIELDS(F)                                                                   \
@@ -280,6 +282,8 @@ uint64_t iceberg_next_expiry(const struct iceberg_state *state, uint64_t keep_us
 
 /* Replaces `live` with an index of the objects that the state needs. Returns 0 or TG_NOMEM. */
 int iceberg_index_objects(const struct iceberg_state *state, struct buf *live);
+/* The position of the object among those of the index, or SIZE_MAX. */
+size_t iceberg_index_find(struct slice index, struct iceberg_object object);
 bool iceberg_index_has(struct slice index, struct iceberg_object object);
 /* Whether the file is ours, and neither this state nor any later one can need it. */
 bool iceberg_is_garbage(const struct iceberg_state *state, struct slice live, const char *name);

@@ -12,8 +12,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/log.h"
 #include "common/base/random.h"
+#include "common/source/export_location.h"
 #include "participant/export/lake_hint.h"
+#include "participant/export/lake_location.h"
 
 #define OWN_FOLDER "_tidegate"
 
@@ -48,6 +51,38 @@ static int claim(struct object_store *store, const char *name, const char *wante
     return err == 0 || err == TG_CONFLICT ? get_text(store, name, found, msg) : err;
 }
 
+/* Gives the file the contents `wanted`, unless it has them. */
+static int restore(struct object_store *store, const char *name, const char *wanted,
+                   struct tg_errmsg *msg)
+{
+    char found[TEXT_BYTES], scratch[TEXT_BYTES];
+    const int err = get_text(store, name, found, msg);
+
+    if ((err != 0 && err != TG_NOT_FOUND && err != TG_TOO_LARGE) || strcmp(found, wanted) == 0)
+        return err;
+    log_warn("export", "writing a lost file again location=%s file=%s",
+             log_quote(object_store_url(store)), name);
+    return object_store_replace(store, name, name_scratch(scratch), slice_str(wanted), msg);
+}
+
+int lake_database_confirm_folder(const struct object_store_options *options, table_id table,
+                                 const char *folder, struct tg_errmsg *msg)
+{
+    char id[21], file[TEXT_BYTES];
+    struct object_store *store = NULL;
+    int err = object_store_open(options, &store, msg);
+
+    snprintf(id, sizeof id, "%" PRIu64, table);
+    snprintf(file, sizeof file, OWN_FOLDER "/%s.folder", folder);
+    if (err == 0 && strchr(folder, '.') == NULL) /* see choose_folder */
+        err = restore(store, file, id, msg);
+    snprintf(file, sizeof file, OWN_FOLDER "/%s.table", id);
+    if (err == 0)
+        err = restore(store, file, folder, msg);
+    object_store_close(store);
+    return err;
+}
+
 int lake_database_write(const struct object_store_options *options, const char *cluster, db_id db,
                         struct slice set, struct tg_errmsg *msg)
 {
@@ -59,7 +94,9 @@ int lake_database_write(const struct object_store_options *options, const char *
     if (err == 0 && (err = get_text(store, OWN_FOLDER "/owner", owner, msg)) == TG_NOT_FOUND &&
         (err = object_store_check_create(store, name_scratch(scratch), msg)) == 0)
         err = claim(store, OWN_FOLDER "/owner", ours, owner, msg);
-    if (err == 0 && strcmp(owner, ours) != 0)
+    if (err == 0 && set.len > 0 && strchr(owner, ' ') == NULL) /* it was ours, and is damaged */
+        err = restore(store, OWN_FOLDER "/owner", ours, msg);
+    else if (err == 0 && strcmp(owner, ours) != 0)
         err = tg_fail(
             msg, TG_CONFLICT,
             "\"%s\" has the export of another database or cluster; choose an empty location",
@@ -76,11 +113,29 @@ static bool is_plain(char c)
     return isalnum((unsigned char)c) || c == '_' || c == '-';
 }
 
-/* Tries NAME and NAME-ID, which another table may have as its name, and then NAME.ID, which none can get. */
-static int choose_folder(struct object_store *store, table_id table, const char *name,
-                         char folder[EXPORT_FOLDER_BYTES], struct tg_errmsg *msg)
+/* Replaces `owner` with the id of the table whose export is in the folder, if there is one. That
+ * table keeps the folder even if NAME.folder is lost. */
+static int find_occupant(struct object_store_options options, const char *folder,
+                         char owner[TEXT_BYTES], struct tg_errmsg *msg)
 {
-    char id[21], file[TEXT_BYTES], owner[TEXT_BYTES];
+    char url[EXPORT_LOCATION_BYTES];
+    struct lake_location location = {0};
+
+    options.location = export_location_join(options.location, folder, url);
+    int err = object_store_open(&options, &location.store, msg);
+    if (err == 0 && (err = lake_location_load(&location, 0, msg)) == 0 &&
+        location.state.self.number > 0)
+        snprintf(owner, TEXT_BYTES, "%" PRIu64, location.state.table);
+    lake_location_close(&location);
+    return err == TG_CORRUPT || err == TG_CONFLICT ? 0 : err; /* the round reports these */
+}
+
+/* Tries NAME and NAME-ID, which another table may have as its name, and then NAME.ID, which none can get. */
+static int choose_folder(const struct object_store_options *options, struct object_store *store,
+                         table_id table, const char *name, char folder[EXPORT_FOLDER_BYTES],
+                         struct tg_errmsg *msg)
+{
+    char id[21], file[TEXT_BYTES], wanted[TEXT_BYTES], owner[TEXT_BYTES];
     size_t len = 0;
 
     snprintf(id, sizeof id, "%" PRIu64, table);
@@ -91,7 +146,10 @@ static int choose_folder(struct object_store *store, table_id table, const char 
         /* A name that was changed here must not take the folder of a table that really has it. */
         if (folder[len] != '\0' || (strcmp(folder, name) == 0 && strcmp(folder, OWN_FOLDER) != 0)) {
             snprintf(file, sizeof file, OWN_FOLDER "/%s.folder", folder);
-            const int err = claim(store, file, id, owner, msg);
+            memcpy(wanted, id, sizeof id);
+            int err = find_occupant(*options, folder, wanted, msg);
+            if (err == 0)
+                err = claim(store, file, wanted, owner, msg);
             if (err != 0 || strcmp(owner, id) == 0)
                 return err;
         }
@@ -111,7 +169,7 @@ int lake_database_folder(const struct object_store_options *options, table_id ta
 
     snprintf(file, sizeof file, OWN_FOLDER "/%" PRIu64 ".table", table);
     if (err == 0 && (err = get_text(store, file, found, msg)) == TG_NOT_FOUND && may_choose &&
-        (err = choose_folder(store, table, name, chosen, msg)) == 0)
+        (err = choose_folder(options, store, table, name, chosen, msg)) == 0)
         err = claim(store, file, chosen, found, msg);
     while (is_plain(found[len]) || (len > 0 && found[len] == '.'))
         len++;

@@ -12,6 +12,11 @@
 int lake_database_write(const struct object_store_options *options, const char *cluster, db_id db,
                         struct slice set, struct tg_errmsg *msg);
 
+/* Writes the records of a table's folder again if they are lost or damaged. The folder must have
+ * the table's export. */
+int lake_database_confirm_folder(const struct object_store_options *options, table_id table,
+                                 const char *folder, struct tg_errmsg *msg);
+
 /* Sets `folder` to that of the table. The first call for a table derives it from `name`, or without
  * `may_choose` fails with TG_NOT_FOUND. */
 int lake_database_folder(const struct object_store_options *options, table_id table,

@@ -23,7 +23,7 @@
 
 enum {
     STATE_EXPANSION = 12, /* memory per encoded byte; a list of tiny files takes the most */
-    /* With more objects, listing them all is worth it only once in so many commits. */
+    /* On S3, or with more objects, listing them all is worth it only once in so many commits. */
     SWEEP_ALWAYS_OBJECTS = 2000,
     SWEEP_COMMITS = 16,
     SWEEP_BATCH = 50000 /* names held at once */
@@ -56,12 +56,32 @@ void lake_location_close(struct lake_location *l)
 {
     (void)delete_all(l, &l->uncommitted, NULL);
     buf_close(&l->uncommitted);
+    buf_close(&l->needed);
+    buf_close(&l->listed);
+    buf_close(&l->damaged);
     record_close(iceberg_state_record, &l->state);
     memory_charge_set(&l->charge, 0);
     object_store_close(l->store);
 }
 
 /* ---- Loading ---- */
+
+/* 0 if the file is missing or damaged. */
+static int get_number(struct lake_location *l, const char *name, uint64_t *number,
+                      struct tg_errmsg *msg)
+{
+    struct buf text = BUF_INIT;
+    const int err = object_store_get(l->store, name, 32, &text, msg);
+
+    *number = err == 0 && buf_cstr(&text) != NULL ? strtoull(buf_cstr(&text), NULL, 10) : 0;
+    buf_close(&text);
+    return err == TG_NOT_FOUND || err == TG_TOO_LARGE ? 0 : err;
+}
+
+int lake_location_read_hint(struct lake_location *l, uint64_t *number, struct tg_errmsg *msg)
+{
+    return get_number(l, LAKE_HINT, number, msg);
+}
 
 struct search {
     uint64_t newest;
@@ -90,6 +110,14 @@ static int foreign(const struct lake_location *l, struct tg_errmsg *msg)
                    object_store_url(l->store));
 }
 
+static int unreadable(const struct lake_location *l, const char *name, struct tg_errmsg *msg)
+{
+    return tg_fail(
+        msg, TG_CORRUPT,
+        "\"%s/%s\" is missing or damaged; if the export does not repair that, restore the file",
+        object_store_url(l->store), name);
+}
+
 static int find_newest(struct lake_location *l, uint64_t known, uint64_t *number,
                        struct tg_errmsg *msg)
 {
@@ -100,13 +128,6 @@ static int find_newest(struct lake_location *l, uint64_t known, uint64_t *number
     *number = search.newest;
     if (err == 0 && (search.has_foreign || (search.has_numbered && search.newest == 0)))
         return foreign(l, msg);
-    if (err == 0 && search.newest < known)
-        return tg_fail(
-            msg, TG_CONFLICT,
-            "\"%s\" lacks metadata/v%" PRIu64 ".metadata.json, which was written earlier; "
-            "if it is a folder, all participants must share it, and otherwise create the "
-            "export again",
-            object_store_url(l->store), known);
     return err;
 }
 
@@ -118,7 +139,9 @@ static int get_metadata(struct lake_location *l, uint64_t number, struct buf *js
     iceberg_metadata_name(number, name);
     int err = object_store_get(l->store, name, ICEBERG_METADATA_BYTES_MAX, json, msg);
     if (err == 0 && (err = iceberg_read_properties(buf_slice(json), properties)) != 0)
-        return err == TG_NOMEM ? no_memory(msg) : foreign(l, msg);
+        return err == TG_NOMEM     ? no_memory(msg)
+               : err == TG_CORRUPT ? unreadable(l, name, msg)
+                                   : foreign(l, msg);
     return err;
 }
 
@@ -126,11 +149,13 @@ int lake_location_read_metadata(struct lake_location *l, uint64_t *number, struc
                                 struct tg_errmsg *msg)
 {
     struct iceberg_properties unused;
+    uint64_t newest;
     int err = get_metadata(l, *number, json, &unused, msg);
 
-    if (err == TG_NOT_FOUND && (err = find_newest(l, *number, number, msg)) == 0)
-        err = get_metadata(l, *number, json, &unused, msg);
-    return err;
+    if (err != TG_NOT_FOUND || (err = find_newest(l, *number, &newest, msg)) != 0)
+        return err;
+    *number = MAX(*number, newest);
+    return get_metadata(l, *number, json, &unused, msg);
 }
 
 int lake_location_charge(struct memory_charge *charge, size_t bytes, struct tg_errmsg *msg)
@@ -138,16 +163,16 @@ int lake_location_charge(struct memory_charge *charge, size_t bytes, struct tg_e
     return memory_charge_set(charge, STATE_EXPANSION * bytes) ? 0 : no_memory(msg);
 }
 
-int lake_location_damaged(const struct lake_location *l, struct iceberg_object object,
+int lake_location_damaged(struct lake_location *l, struct iceberg_object object,
                           enum iceberg_kind kind, struct tg_errmsg *msg)
 {
     char name[ICEBERG_NAME_BYTES];
 
     iceberg_object_name(object, kind, name);
-    return tg_fail(msg, TG_CORRUPT,
-                   "\"%s/%s\" has changed since it was exported; restore the file, or export to a "
-                   "new location, which will lack dropped partitions",
-                   object_store_url(l->store), name);
+    for (size_t at = 0; at < l->damaged.len; at += ICEBERG_NAME_BYTES)
+        if (strcmp((const char *)l->damaged.data + at, name) == 0)
+            return unreadable(l, name, msg);
+    return append_name(&l->damaged, name) != 0 ? no_memory(msg) : unreadable(l, name, msg);
 }
 
 int lake_location_get_private(struct lake_location *l, struct iceberg_object object,
@@ -169,31 +194,74 @@ int lake_location_get_private(struct lake_location *l, struct iceberg_object obj
                : lake_location_damaged(l, object, kind, msg);
 }
 
-static int read_state(struct lake_location *l, uint64_t number, struct buf *bytes,
-                      struct tg_errmsg *msg)
+static int read_state_file(struct lake_location *l, struct iceberg_object object,
+                           enum iceberg_kind kind, struct buf *bytes, struct tg_errmsg *msg)
 {
-    struct iceberg_properties properties = {0};
     char name[ICEBERG_NAME_BYTES];
-    int err = get_metadata(l, number, bytes, &properties, msg);
-    const struct iceberg_object object = {number, properties.state_id};
 
-    l->gc_enabled = properties.gc_enabled;
-    iceberg_object_name(object, ICEBERG_STATE, name);
-    if (err == 0)
-        err = object_store_get(l->store, name, ICEBERG_STATE_BYTES_MAX, bytes, msg);
+    record_close(iceberg_state_record, &l->state);
+    iceberg_object_name(object, kind, name);
+    int err = object_store_get(l->store, name, ICEBERG_STATE_BYTES_MAX, bytes, msg);
+    if (err == TG_NOT_FOUND)
+        return unreadable(l, name, msg);
     if (err != 0 || (err = lake_location_charge(&l->charge, bytes->len, msg)) != 0)
         return err;
     err = iceberg_state_decode(buf_slice(bytes), &l->state);
-    if (err == 0 && memcmp(&l->state.self, &object, sizeof object) != 0)
-        err = TG_CORRUPT;
-    if (err == 0)
+    if (err == TG_CORRUPT || (err == 0 && memcmp(&l->state.self, &object, sizeof object) != 0))
+        return lake_location_damaged(l, object, kind, msg);
+    return err == 0 ? 0
+                    : tg_fail(msg, err, "could not read \"%s/%s\": %s", object_store_url(l->store),
+                              name, tg_strerror(err));
+}
+
+int lake_location_read_state(struct lake_location *l, struct iceberg_object object,
+                             struct tg_errmsg *msg)
+{
+    struct buf bytes = BUF_INIT;
+    int err = read_state_file(l, object, ICEBERG_HIDDEN_STATE, &bytes, msg);
+
+    if (err == TG_CORRUPT)
+        err = read_state_file(l, object, ICEBERG_STATE, &bytes, msg);
+    l->used_percent = iceberg_used_percent(&l->state, bytes.len);
+    buf_close(&bytes);
+    return err;
+}
+
+static int lacks_metadata(const struct lake_location *l, uint64_t number, struct tg_errmsg *msg)
+{
+    char name[ICEBERG_NAME_BYTES];
+
+    iceberg_metadata_name(number, name);
+    return unreadable(l, name, msg);
+}
+
+static int read_commit(struct lake_location *l, uint64_t number, struct tg_errmsg *msg)
+{
+    struct iceberg_properties properties = {0};
+    struct buf json = BUF_INIT;
+    const int err = get_metadata(l, number, &json, &properties, msg);
+
+    buf_close(&json);
+    l->gc_enabled = properties.gc_enabled;
+    if (err != 0)
+        return err == TG_NOT_FOUND ? lacks_metadata(l, number, msg) : err;
+    if (properties.commit != number)
+        return foreign(l, msg);
+    return lake_location_read_state(l, (struct iceberg_object){number, properties.state_id}, msg);
+}
+
+int lake_location_check_owner(const struct lake_location *l, const char *cluster, table_id table,
+                              struct tg_errmsg *msg)
+{
+    const char *url = object_store_url(l->store);
+
+    if (strcmp(l->state.cluster, cluster) == 0 && l->state.table == table &&
+        strcmp(l->state.location, url) == 0)
         return 0;
     return tg_fail(
-        msg, err, "could not read \"%s/%s\": %s%s", object_store_url(l->store), name,
-        tg_strerror(err),
-        err == TG_CORRUPT
-            ? "; restore the file, or export to a new location, which will lack dropped partitions"
-            : "");
+        msg, TG_CONFLICT,
+        "\"%s\" has the export of another table, cluster or location; choose an empty location",
+        url);
 }
 
 int lake_location_check_newest(struct lake_location *l, uint64_t number, struct tg_errmsg *msg)
@@ -201,7 +269,7 @@ int lake_location_check_newest(struct lake_location *l, uint64_t number, struct 
     uint64_t newest;
     const int err = find_newest(l, number, &newest, msg);
 
-    return err != 0 || newest == number
+    return err != 0 || newest <= number
                ? err
                : tg_fail(msg, TG_STALE, "another task is writing to \"%s\"",
                          object_store_url(l->store));
@@ -209,25 +277,32 @@ int lake_location_check_newest(struct lake_location *l, uint64_t number, struct 
 
 int lake_location_load(struct lake_location *l, uint64_t known, struct tg_errmsg *msg)
 {
-    struct buf bytes = BUF_INIT;
-    uint64_t number;
-    int err = find_newest(l, known, &number, msg);
+    uint64_t hint, number;
+    int err = lake_location_read_hint(l, &hint, msg);
 
     record_close(iceberg_state_record, &l->state);
-    if (err != 0 || number == 0)
+    if (err != 0 || (err = find_newest(l, known, &number, msg)) != 0)
         return err;
-    err = read_state(l, number, &bytes, msg);
-    l->used_percent = iceberg_used_percent(&l->state, bytes.len);
-    buf_close(&bytes);
-    const bool is_missing = err == TG_NOT_FOUND;
+    if (number < MAX(known, hint))
+        return lacks_metadata(l, MAX(known, hint), msg);
+    if (number == 0 || ((err = read_commit(l, number, msg)) != 0 && err != TG_CORRUPT))
+        return err;
     /* The file may have been deleted and created again since the first listing. */
-    if ((err != 0 && !is_missing) || (err = lake_location_check_newest(l, number, msg)) != 0)
-        return err;
-    /* A program that commits to the table copies the id of the state, whose name has our number. */
-    return is_missing ? foreign(l, msg) : 0;
+    const int why = lake_location_check_newest(l, number, msg);
+    return why != 0 ? why : err;
 }
 
 /* ---- Committing ---- */
+
+void lake_location_retire_manifest(struct lake_location *l, struct iceberg_partition *p)
+{
+    if (p->manifest.number != 0)
+        *ICEBERG_APPEND(l->state.retired, l->state.retired_count) = (struct iceberg_retired){
+            .object = p->manifest,
+            .until = lake_next_number(l),
+            .has_delete_manifest = l->hides_state && p->delete_manifest_bytes > 0};
+    p->manifest = (struct iceberg_object){0};
+}
 
 struct iceberg_object lake_location_name(const struct lake_location *l)
 {
@@ -240,7 +315,8 @@ int lake_location_add(struct lake_location *l, struct iceberg_object object, enu
     char name[ICEBERG_NAME_BYTES];
 
     /* Closing deletes it, so no committed state may have it. Only the state is added after its number is set. */
-    TG_CHECK(object.number == (kind == ICEBERG_STATE ? l->state.self.number : lake_next_number(l)));
+    const bool is_state = kind == ICEBERG_STATE || kind == ICEBERG_HIDDEN_STATE;
+    TG_CHECK(object.number == (is_state ? l->state.self.number : lake_next_number(l)));
     iceberg_object_name(object, kind, name);
     if (bytes->err != 0 || append_name(&l->uncommitted, name) != 0)
         return no_memory(msg);
@@ -285,6 +361,55 @@ static int create_metadata(struct lake_location *l, struct slice json, struct tg
     return err != 0 ? err : FAILPOINT_ERROR("export.committed", TG_UNREACHABLE);
 }
 
+int lake_location_restore_metadata(struct lake_location *l, struct tg_errmsg *msg)
+{
+    char name[ICEBERG_NAME_BYTES], scratch[ICEBERG_NAME_BYTES];
+    struct iceberg_properties unused;
+    struct buf json = BUF_INIT;
+    int err = get_metadata(l, l->state.self.number, &json, &unused, msg);
+
+    iceberg_metadata_name(l->state.self.number, name);
+    name_scratch(l, scratch);
+    buf_clear(&json);
+    iceberg_write_metadata(&l->state, &json);
+    if (json.err != 0)
+        err = no_memory(msg);
+    else if (err == TG_CORRUPT)
+        err = object_store_replace(l->store, name, scratch, buf_slice(&json), msg);
+    else if (err == TG_NOT_FOUND)
+        err = object_store_create(l->store, name, scratch, buf_slice(&json), msg);
+    buf_close(&json);
+    return err == TG_CONFLICT ? 0 : err;
+}
+
+static bool has_plain_state(const struct lake_location *l)
+{
+    return !l->hides_state || l->copies_state;
+}
+
+static int add_state(struct lake_location *l, const struct buf *bytes, struct tg_errmsg *msg)
+{
+    int err = 0;
+
+    if (l->hides_state)
+        err = lake_location_add(l, l->state.self, ICEBERG_HIDDEN_STATE, bytes, msg);
+    if (err == 0 && has_plain_state(l))
+        err = lake_location_add(l, l->state.self, ICEBERG_STATE, bytes, msg);
+    return err;
+}
+
+/* Fails if a folder no longer has the previous commit. It may have been unmounted during the round,
+ * and a commit would make the bare mount point look like a damaged table. */
+static int check_mounted(struct lake_location *l, uint64_t previous, struct tg_errmsg *msg)
+{
+    uint64_t newest;
+
+    if (!lake_location_is_folder(l) || previous == 0 || l->is_restarted)
+        return 0;
+    const int err = find_newest(l, previous, &newest, msg);
+    return err != 0 || newest >= previous ? err : lacks_metadata(l, previous, msg);
+}
+
 int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *msg)
 {
     const struct iceberg_object self = lake_location_name(l);
@@ -296,7 +421,7 @@ int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *m
     int err = iceberg_state_encode(&l->state, &bytes);
     l->used_percent = iceberg_used_percent(&l->state, bytes.len);
     if (err != TG_TOO_LARGE)
-        err = lake_location_add(l, self, ICEBERG_STATE, &bytes, msg);
+        err = add_state(l, &bytes, msg);
     buf_clear(&bytes);
     iceberg_write_metadata(&l->state, &bytes);
     if (err == TG_TOO_LARGE || bytes.len > ICEBERG_METADATA_BYTES_MAX)
@@ -304,7 +429,9 @@ int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *m
                       "the Iceberg table at \"%s\" would have too many files or snapshots; raise "
                       "file_rows, or give up old snapshots: lower keep_seconds, or drop savepoints",
                       object_store_url(l->store));
-    if (err == 0 && (err = object_store_flush(l->store, msg)) == 0)
+    if (err == 0)
+        err = object_store_flush(l->store, msg);
+    if (err == 0 && (err = check_mounted(l, self.number - 1, msg)) == 0)
         err = bytes.err != 0 ? no_memory(msg) : create_metadata(l, buf_slice(&bytes), msg);
     buf_close(&bytes);
     if (err == 0)
@@ -315,24 +442,13 @@ int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *m
         err = lake_location_load(l, self.number - 1, msg);
     /* The server may return any state under our name, and the winner goes on from its version. */
     *won = memcmp(&l->state.self, &self, sizeof self) == 0 && l->state.current.version == version;
+    l->is_restarted = false;
     if (*won)
         l->gc_enabled = false;
     return err;
 }
 
 /* ---- Tidying ---- */
-
-/* 0 if the file is missing or damaged. */
-static int get_number(struct lake_location *l, const char *name, uint64_t *number,
-                      struct tg_errmsg *msg)
-{
-    struct buf text = BUF_INIT;
-    const int err = object_store_get(l->store, name, 32, &text, msg);
-
-    *number = err == 0 && buf_cstr(&text) != NULL ? strtoull(buf_cstr(&text), NULL, 10) : 0;
-    buf_close(&text);
-    return err == TG_NOT_FOUND || err == TG_TOO_LARGE ? 0 : err;
-}
 
 static int put_number(struct lake_location *l, const char *name, struct tg_errmsg *msg)
 {
@@ -345,21 +461,33 @@ static int put_number(struct lake_location *l, const char *name, struct tg_errms
 
 struct sweep {
     const struct iceberg_state *state;
-    struct buf live, garbage;
-    struct buf current; /* like `live`, but without the files that only older snapshots have */
-    uint64_t listed[ICEBERG_SCRATCH + 1]; /* files of `current` in the last listing, by kind */
-    uint64_t found; /* garbage files in it, of which `garbage` has the first batch */
+    struct slice live;
+    uint16_t *listed; /* see struct lake_location */
+    bool may_delete;
+    struct buf garbage;
+    uint64_t found; /* garbage files in the last listing, of which `garbage` has the first batch */
 };
+
+static void set_listed(struct sweep *s, const char *name, bool is_intact)
+{
+    struct iceberg_object object;
+    enum iceberg_kind kind;
+
+    _Static_assert(ICEBERG_SCRATCH < 16, "each kind has a bit");
+    if (!iceberg_object_parse(name, &object, &kind))
+        return;
+    const size_t at = iceberg_index_find(s->live, object);
+    if (at != SIZE_MAX)
+        s->listed[at] =
+            (uint16_t)(is_intact ? s->listed[at] | 1 << kind : s->listed[at] & ~(1 << kind));
+}
 
 static int note_garbage(void *data, const char *name)
 {
     struct sweep *s = data;
-    struct iceberg_object object;
-    enum iceberg_kind kind;
 
-    if (iceberg_object_parse(name, &object, &kind))
-        s->listed[kind] += iceberg_index_has(buf_slice(&s->current), object);
-    if (!iceberg_is_garbage(s->state, buf_slice(&s->live), name))
+    set_listed(s, name, true);
+    if (!s->may_delete || !iceberg_is_garbage(s->state, s->live, name))
         return 0;
     TG_CHECK(iceberg_metadata_number(name) < s->state->self.number); /* the newest commit stays */
     return s->found++ < SWEEP_BATCH && append_name(&s->garbage, name) != 0 ? TG_NOMEM : 0;
@@ -373,7 +501,6 @@ static int sweep_folder(struct lake_location *l, struct sweep *s, const char *fo
 
     for (bool more = true; more && err == 0;) {
         buf_clear(&s->garbage);
-        memset(s->listed, 0, sizeof s->listed);
         s->found = 0;
         err = object_store_list(l->store, folder, note_garbage, s, msg);
         /* If deleting does not shorten the listing, the rest is left to the next sweep. */
@@ -385,65 +512,79 @@ static int sweep_folder(struct lake_location *l, struct sweep *s, const char *fo
     return err;
 }
 
-/* Rounds seldom read what they wrote, so the job would otherwise extend a table that nobody can read. */
-static int check_listed(struct lake_location *l, enum iceberg_kind kind, const struct sweep *s,
-                        struct tg_errmsg *msg)
+/* Deletes the garbage, and records which of the objects of l->needed the location has. Rounds
+ * seldom read what they wrote, so the job would otherwise extend a table that nobody can read. */
+static int sweep(struct lake_location *l, struct tg_errmsg *msg)
 {
-    const struct iceberg_contents *current = &l->state.current;
-    const uint64_t listed =
-        s->listed[kind] +
-        s->listed[kind == ICEBERG_DATA ? ICEBERG_DELETES : ICEBERG_DELETE_MANIFEST];
-    uint64_t needed = 0, newest;
+    const size_t bytes = l->needed.len / sizeof(struct iceberg_object) * sizeof(uint16_t);
+    struct sweep s = {.state = &l->state,
+                      .live = buf_slice(&l->needed),
+                      .listed = (void *)buf_extend(&l->listed, bytes),
+                      .may_delete = !l->may_lead_catalog};
 
-    for (uint32_t i = 0; i < current->partition_count; i++) {
-        const struct iceberg_partition *p = &current->partitions[i];
-
-        for (uint32_t j = 0; kind == ICEBERG_DATA && j < p->file_count; j++)
-            needed += p->files[j].deletes.rows > 0 ? 2 : 1;
-        if (kind == ICEBERG_MANIFEST)
-            needed += p->delete_manifest_bytes > 0 ? 2 : 1;
-    }
-    if (listed >= needed)
-        return 0;
-    const int err = find_newest(l, l->state.self.number, &newest, msg);
-    if (err != 0 || newest != l->state.self.number) /* a later commit may have deleted them */
-        return err;
-    return tg_fail(msg, TG_CORRUPT,
-                   "\"%s\" lacks %" PRIu64 " of its %" PRIu64
-                   " %s; put them back, or stop the export and create it in an empty location, "
-                   "which will lack dropped partitions",
-                   object_store_url(l->store), needed - listed, needed,
-                   kind == ICEBERG_DATA ? "data files" : "manifests");
+    if (s.listed == NULL)
+        return no_memory(msg);
+    memset(s.listed, 0, bytes);
+    int err = sweep_folder(l, &s, "data/", msg);
+    if (err == 0)
+        err = sweep_folder(l, &s, "metadata/", msg);
+    for (size_t at = 0; at < l->damaged.len; at += ICEBERG_NAME_BYTES)
+        set_listed(&s, (const char *)l->damaged.data + at, false);
+    if (err != 0)
+        buf_clear(&l->listed);
+    buf_close(&s.garbage);
+    return err;
 }
 
 int lake_location_tidy(struct lake_location *l, bool thorough, struct tg_errmsg *msg)
 {
     const uint64_t number = l->state.self.number;
-    const struct iceberg_state current = {.current = l->state.current};
-    struct sweep s = {.state = &l->state};
     uint64_t hint, swept = 0;
 
-    TG_CHECK(number > 0 && l->uncommitted.len == 0);
+    TG_CHECK(number > 0 && !l->is_restarted && l->uncommitted.len == 0);
+    buf_clear(&l->listed);
+    if (iceberg_index_objects(&l->state, &l->needed) != 0)
+        return no_memory(msg);
     if (l->may_lead_catalog)
-        return 0;
-    int err = get_number(l, LAKE_HINT, &hint, msg);
-    if (err == 0 && hint < number && !l->omits_hint)
+        return sweep(l, msg);
+    int err = lake_location_read_hint(l, &hint, msg);
+    l->owes_sweep = true;
+    /* If the later commits were lost, ours may repeat a number, and lack files that they need. */
+    if (err != 0 || hint > number)
+        return err;
+    if (hint < number && !l->omits_hint)
         err = put_number(l, LAKE_HINT, msg);
     FAILPOINT("export.hinted");
     if (err == 0)
         err = get_number(l, SWEPT, &swept, msg);
-    if (err == 0 && (iceberg_index_objects(&l->state, &s.live) != 0 ||
-                     iceberg_index_objects(&current, &s.current) != 0))
-        err = no_memory(msg);
-    const bool is_large = s.live.len > SWEEP_ALWAYS_OBJECTS * sizeof(struct iceberg_object);
-    if (err == 0 && (thorough || swept + (is_large ? SWEEP_COMMITS : 1) <= number) &&
-        (err = sweep_folder(l, &s, "data/", msg)) == 0 &&
-        (err = check_listed(l, ICEBERG_DATA, &s, msg)) == 0 &&
-        (err = sweep_folder(l, &s, "metadata/", msg)) == 0 &&
-        (err = check_listed(l, ICEBERG_MANIFEST, &s, msg)) == 0 && swept < number)
+    const bool is_cheap = lake_location_is_folder(l) &&
+                          l->needed.len <= SWEEP_ALWAYS_OBJECTS * sizeof(struct iceberg_object);
+    const bool is_recent = swept != 0 && swept <= number && number - swept < SWEEP_COMMITS;
+
+    l->owes_sweep = is_recent && !is_cheap && !thorough;
+    if (err == 0 && !l->owes_sweep && (err = sweep(l, msg)) == 0 && swept != number)
         err = put_number(l, SWEPT, msg);
-    buf_close(&s.live);
-    buf_close(&s.current);
-    buf_close(&s.garbage);
     return err;
+}
+
+int lake_location_request_sweep(struct lake_location *l, struct tg_errmsg *msg)
+{
+    return object_store_delete(l->store, SWEPT, msg);
+}
+
+bool lake_location_lacks(const struct lake_location *l, struct iceberg_object object,
+                         enum iceberg_kind kind)
+{
+    if (l->listed.len == 0)
+        return false;
+    const uint16_t *listed = (const void *)l->listed.data;
+    const size_t at = iceberg_index_find(buf_slice(&l->needed), object);
+
+    return at != SIZE_MAX && (listed[at] & 1 << kind) == 0;
+}
+
+bool lake_location_lacks_state(const struct lake_location *l)
+{
+    return (l->hides_state && lake_location_lacks(l, l->state.self, ICEBERG_HIDDEN_STATE)) ||
+           (has_plain_state(l) && lake_location_lacks(l, l->state.self, ICEBERG_STATE));
 }

@@ -15,6 +15,7 @@
 #include "common/base/log.h"
 #include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
+#include "participant/export/lake_repair.h"
 #include "participant/read/table_diff.h"
 
 enum {
@@ -49,8 +50,7 @@ static bool is_keyed(const struct lake_work *w)
 
 void lake_partition_retire_manifest(struct lake_step *step, struct iceberg_partition *p)
 {
-    iceberg_retire(&step->location->state, p->manifest, lake_next_number(step->location));
-    p->manifest = (struct iceberg_object){0};
+    lake_location_retire_manifest(step->location, p);
 }
 
 /* Retires the data file or its delete file. One that this step has written is simply left as garbage. */
@@ -151,6 +151,16 @@ static int finish_files(struct lake_work *w, struct iceberg_partition *p, uint32
 {
     if (err == 0 && (err = lake_files_finish(&w->files)) == 0)
         lake_partition_replace(w, p, begin, end);
+    return err;
+}
+
+/* The same after copying rows of those files. The converter does not tell which input is damaged,
+ * but any of them makes the next attempt rewrite the partition. */
+static int finish_copies(struct lake_work *w, struct iceberg_partition *p, uint32_t begin,
+                         uint32_t end, int err)
+{
+    if ((err = finish_files(w, p, begin, end, err)) == TG_CORRUPT && !p->kept)
+        lake_location_damaged(w->step->location, p->files[begin].object, ICEBERG_DATA, NULL);
     return err;
 }
 
@@ -376,7 +386,7 @@ static int remove_rows(struct lake_work *w, struct iceberg_partition *p,
     if (err == 0 && needs_purge(w, file, count)) {
         if (file->deletes.rows + count < file->rows)
             err = lake_files_purge(&w->files, file, buf_slice(&deleted));
-        err = finish_files(w, p, rows->file, rows->file + 1, err);
+        err = finish_copies(w, p, rows->file, rows->file + 1, err);
     } else if (err == 0 && (err = lake_files_add_deletes(&w->files, file, buf_slice(&deleted),
                                                          &deletes)) == 0) {
         TG_CHECK(deletes.rows == file->deletes.rows + count);
@@ -473,7 +483,8 @@ static int update_keyed(struct lake_work *w, const struct partition *partition,
 
 static bool may_merge(const struct lake_work *w, const struct iceberg_file *file)
 {
-    return file->schema == w->step->contents->schema && lake_files_is_small(&w->files, file);
+    return file->schema == w->step->contents->schema && lake_files_is_small(&w->files, file) &&
+           lake_file_can_be_copied(w->step->location, file);
 }
 
 static int compare_sizes(const void *left, const void *right)
@@ -507,7 +518,7 @@ static int merge_small_files(struct lake_work *w, struct iceberg_partition *p)
         if (p->files[begin + i].rows <= rows)
             count = i + 1;
     const int err = lake_files_merge(&w->files, p->files + begin, &count);
-    return finish_files(w, p, begin, begin + count, err);
+    return finish_copies(w, p, begin, begin + count, err);
 }
 
 static int remove_delete_files(struct lake_work *w, struct iceberg_partition *p)
@@ -515,9 +526,18 @@ static int remove_delete_files(struct lake_work *w, struct iceberg_partition *p)
     int err = 0;
 
     for (uint32_t i = 0; i < p->file_count && err == 0; i++)
-        if (p->files[i].deletes.rows > 0)
-            err = finish_files(w, p, i, i + 1, lake_files_copy(&w->files, &p->files[i]));
+        if (p->files[i].deletes.rows > 0 &&
+            lake_file_can_be_copied(w->step->location, &p->files[i]))
+            err = finish_copies(w, p, i, i + 1, lake_files_copy(&w->files, &p->files[i]));
     return err;
+}
+
+int lake_partition_repair_kept(struct lake_work *w, struct iceberg_partition *p)
+{
+    for (uint32_t i = 0; i < p->file_count; i++)
+        if (lake_location_lacks(w->step->location, p->files[i].deletes.object, ICEBERG_DELETES))
+            return remove_delete_files(w, p);
+    return 0;
 }
 
 int lake_partition_merge(struct lake_work *w, struct iceberg_partition *p, enum key_model model)
@@ -566,6 +586,7 @@ int lake_partition_update(struct lake_work *w, const struct partition *partition
     for (uint32_t i = 0; i < partition->bucket_count; i++)
         losses += w->step->point->tablets[partition->first_tablet + i].loss_generation;
     must_rewrite |= changed == NULL || p->file_count == 0 || p->losses != losses;
+    must_rewrite |= lake_partition_is_damaged(w->step->location, p);
     p->losses = losses;
     p->origin = partition_origin(partition);
     if (must_rewrite)

@@ -24,6 +24,8 @@ struct lake_work {
 /* Gives `p` the rows that `partition` has in the step's version. */
 int lake_partition_update(struct lake_work *w, const struct partition *partition,
                           struct iceberg_partition *p, bool must_rewrite);
+/* If a kept partition has lost a delete file, copies its files without their deleted rows. */
+int lake_partition_repair_kept(struct lake_work *w, struct iceberg_partition *p);
 /* Merges small files if they are many, and for copy-on-write applies the delete files. */
 int lake_partition_merge(struct lake_work *w, struct iceberg_partition *p, enum key_model model);
 /* Replaces p->files[begin, end) with those that w->files has written. */

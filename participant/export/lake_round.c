@@ -14,10 +14,15 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/failpoint.h"
+#include "common/base/log.h"
 #include "common/base/random.h"
 #include "common/proto/feature.h"
 #include "formats/iceberg/iceberg_schema.h"
+#include "participant/export/lake_recover.h"
+#include "participant/export/lake_repair.h"
 #include "participant/export/lake_step.h"
+
+enum { REPAIRS_MAX = 4 }; /* in a round, which must not hide that files keep disappearing */
 
 struct exporter {
     const struct lake_round *round;
@@ -27,6 +32,8 @@ struct exporter {
     bool *unreadable;          /* parallel to the round's tags */
     version_t skipped;         /* no step stops for a drop at this version or before */
     bool skips_changes;        /* for the next step */
+    bool has_bad_file;         /* a step could not read a file, so attempts start with a sweep */
+    uint32_t repairs;          /* in this attempt */
     struct lake_result *result;
     struct tg_errmsg *msg;
 };
@@ -295,7 +302,7 @@ static int move_forward(struct exporter *r, version_t target)
         target = MIN(target, begun);
     if (err == 0 && state->self.number > 0 && r->round->keep_dropped_partitions) {
         err = stop_at_drop(r, &target, &changes, &known);
-    } else if (err == 0 && state->self.number > 0) {
+    } else if (err == 0 && state->self.number > 0 && !r->location.is_restarted) {
         known = (err = pin_changes(r, target, &changes)) == 0;
         if (err == TG_EXPIRED || err == TG_INVALID)
             err = 0;
@@ -419,6 +426,8 @@ static int add_next_snapshot(struct exporter *r)
     bool merged;
     int err;
 
+    if (r->location.is_restarted) /* a savepoint would take the readers back in time */
+        return latest->version == 0 ? start_empty(r) : move_forward(r, latest->version);
     /* Start where the job did: later versions lack the partitions that were dropped since, and the drops
      * that followed an old savepoint cannot be told any more. */
     if (is_new && r->round->keep_dropped_partitions)
@@ -437,6 +446,54 @@ static int add_next_snapshot(struct exporter *r)
         return err;
     err = find_untagged(r, state->current.version, latest->version, &tagged);
     return err != 0 ? err : move_forward(r, tagged != 0 ? tagged : latest->version);
+}
+
+/* Adds a snapshot that has all its files. A round that keeps dropped partitions first repairs the
+ * exported version, because the next one may drop the damaged partition. */
+static int add_repaired(struct exporter *r)
+{
+    const version_t current = r->location.state.current.version;
+    struct pinned_read changes = {0};
+    const int err =
+        r->round->keep_dropped_partitions ? pin_changes(r, current, &changes) : TG_EXPIRED;
+
+    pinned_read_close(&changes);
+    if (err != 0 && err != TG_EXPIRED)
+        return err;
+    return move_forward(r, err == 0 ? current : r->latest.point.version);
+}
+
+/* Repairs what the last sweep has found, and sets *repaired if there was anything. */
+static int repair(struct exporter *r, bool *repaired)
+{
+    struct lake_location *location = &r->location;
+    const struct lake_damage damage = lake_repair_begin(location, r->round);
+    int err;
+
+    *repaired = damage.needs_commit;
+    r->result->loss = damage.loss;
+    if (!damage.needs_commit && damage.loss.text[0] == '\0')
+        return 0;
+    /* Every commit sweeps until the damage is gone, so that no round overlooks the damage. */
+    if ((err = lake_location_check_newest(location, location->state.self.number, r->msg)) != 0 ||
+        (err = lake_location_request_sweep(location, r->msg)) != 0 || !damage.needs_commit)
+        return err;
+    if (r->repairs++ == REPAIRS_MAX)
+        return tg_fail(
+            r->msg, TG_CORRUPT,
+            "\"%s\" still lacks files after %d repairs; stop the program that deletes them",
+            location->state.location, REPAIRS_MAX);
+    if (damage.needs_snapshot) {
+        log_warn("export", "files are lost; writing them again table=%s.%s", r->round->db,
+                 r->round->table);
+        if ((err = add_repaired(r)) != 0)
+            return err;
+    }
+    const uint32_t removed = lake_repair_finish(location);
+    if (removed > 0)
+        log_warn("export", "removing damaged snapshots table=%s.%s snapshots=%u", r->round->db,
+                 r->round->table, removed);
+    return 0;
 }
 
 /* Releases the saved files of partitions that every readable version has. Returns whether any. */
@@ -461,12 +518,14 @@ static int prepare(struct exporter *r, bool *changed)
 {
     struct iceberg_state *state = &r->location.state;
     const uint32_t before = state->snapshot_count;
-    const int err = add_next_snapshot(r);
+    int err = repair(r, changed);
+
+    if (err != 0 || (!*changed && (err = add_next_snapshot(r)) != 0))
+        return err;
     const uint64_t now_us = clock_wall_us(clock_system());
 
-    if (err != 0)
-        return err;
-    *changed = state->self.number == 0 || state->snapshot_count > before;
+    *changed |=
+        state->self.number == 0 || r->location.is_restarted || state->snapshot_count > before;
     for (uint32_t i = 0; i < state->snapshot_count; i++) {
         const version_t version = iceberg_snapshot_version(&state->snapshots[i]);
 
@@ -490,13 +549,8 @@ static int check_owner(const struct exporter *r)
     const struct iceberg_state *state = &r->location.state;
     const char *url = object_store_url(r->location.store);
 
-    if (strcmp(state->cluster, r->round->cluster) != 0 || state->table != r->round->id ||
-        strcmp(state->location, url) != 0)
-        return tg_fail(
-            r->msg, TG_CONFLICT,
-            "\"%s\" has the export of another table, cluster or location; choose an empty "
-            "location",
-            url);
+    if (lake_location_check_owner(&r->location, r->round->cluster, r->round->id, r->msg) != 0)
+        return TG_CONFLICT;
     for (uint32_t i = 0; i < state->current.partition_count; i++)
         if (state->current.partitions[i].kept && !r->round->keep_dropped_partitions)
             return tg_fail(r->msg, TG_CONFLICT,
@@ -557,9 +611,10 @@ static int begin(struct exporter *r)
 
     location->omits_hint = round->omits_hint;
     if (err == 0)
-        err = lake_location_load(location, round->number, r->msg);
+        err = lake_recover_load(location, round, r->msg);
     FAILPOINT("export.loaded");
-    if (err == 0 && state->self.number > 0)
+    const bool is_new = state->self.number == 0 || location->is_restarted;
+    if (err == 0 && !is_new)
         err = check_owner(r);
     iceberg_object_name(lake_location_name(location), ICEBERG_SCRATCH, scratch);
     if (err == 0 && round->number == 0 &&
@@ -580,19 +635,22 @@ static int begin(struct exporter *r)
         round->until != NULL ? MAX(*round->until, state->current.version) : UINT64_MAX;
     if (end < r->latest.point.version && (err = pin(r, scan_of(end), &r->latest)) != 0)
         return err == TG_EXPIRED ? TG_STALE : err; /* the job has moved on */
+    location->hides_state = level_has(r->latest.point.feature_level, FEATURE_EXPORT_REPAIR);
+    location->copies_state = round->keep_dropped_partitions;
     /* Only a new Iceberg table can begin to use timestamptz, and only once every participant can
      * continue such a table. */
-    if (state->self.number == 0 &&
-        level_has(r->latest.point.feature_level, FEATURE_EXPORTED_INSTANTS))
+    if (is_new && level_has(r->latest.point.feature_level, FEATURE_EXPORTED_INSTANTS))
         lake_record_zone(state, &r->latest.point);
-    if (state->self.number > 0) {
+    if (!is_new) {
         err = report(r);
     } else {
         snprintf(state->cluster, sizeof state->cluster, "%s", round->cluster);
         state->table = round->id;
         state->location = tg_must_strdup(object_store_url(location->store));
-        uuid_generate(random_system(), state->uuid);
-        err = lake_catalog_follow(r->catalog, location, r->msg);
+        if (state->uuid[0] == '\0')
+            uuid_generate(random_system(), state->uuid);
+        if (!location->is_restarted)
+            err = lake_catalog_follow(r->catalog, location, r->msg);
     }
     return err != 0 ? err : check_ttl(r, &r->latest.point);
 }
@@ -602,13 +660,14 @@ static int commit(struct exporter *r, version_t before)
 {
     struct lake_location *location = &r->location;
     const struct iceberg_state *state = &location->state;
+    const bool is_last = before == r->latest.point.version || r->round->is_dropped;
     bool won;
     int err = lake_location_commit(location, &won, r->msg);
 
     /* After a lost race, this reports the winner's state and deletes our files. A sweep may be put off only
      * while the table moves on, because otherwise no later commit may come. */
     if (err == 0 && state->self.number > 0 && (err = report(r)) == 0)
-        err = lake_location_tidy(location, !won || before == r->latest.point.version, r->msg);
+        err = lake_location_tidy(location, !won || is_last, r->msg);
     if (err == 0 && !won)
         err = tg_fail(r->msg, TG_STALE, "another task has committed to \"%s\" first",
                       object_store_url(location->store));
@@ -617,33 +676,53 @@ static int commit(struct exporter *r, version_t before)
 
 static int run_commits(struct exporter *r)
 {
-    for (bool is_first = true;; is_first = false) {
-        const version_t before = r->location.state.current.version;
-        bool changed;
-        int err = prepare(r, &changed);
+    struct lake_location *location = &r->location;
+    bool is_tidy = r->has_bad_file && location->state.self.number > 0 && !location->is_restarted;
+    int err = is_tidy ? lake_location_tidy(location, true, r->msg) : 0;
 
-        if (err != 0)
+    for (; err == 0; is_tidy = true) {
+        const version_t before = location->state.current.version;
+        bool changed;
+
+        if ((err = prepare(r, &changed)) != 0)
             return err == TG_NOT_FOUND ? unless_overtaken(r, err) : err;
-        if (!changed) /* an idle round may follow a crash, which left garbage */
-            return is_first ? lake_location_tidy(&r->location, true, r->msg) : 0;
-        if ((err = commit(r, before)) != 0)
-            return err;
+        if (changed)
+            err = commit(r, before);
+        else if (!is_tidy) /* an idle round looks for garbage and for lost files */
+            err = lake_location_tidy(location, true, r->msg);
+        else
+            break;
     }
+    r->result->owes_sweep = location->owes_sweep;
+    return err;
 }
 
-/* A failed step leaves the state in memory changed, so skipping its version means loading it again. */
+/* A failed step leaves the state in memory changed, so skipping its version, or doing without a
+ * file that it could not read, means loading the state again. */
 static int run_attempts(struct exporter *r)
 {
     for (;;) {
         const version_t skipped = r->skipped;
+        const size_t known_damage = r->location.damaged.len;
+        bool found_bad_file = false;
         int err = begin(r);
 
-        if (err == 0)
+        if (err == 0) {
             err = run_commits(r);
-        lake_location_close(&r->location);
-        if (r->skipped == skipped)
+            found_bad_file = (err == TG_NOT_FOUND && !r->has_bad_file) ||
+                             (err == TG_CORRUPT && r->location.damaged.len > known_damage);
+        }
+        if (r->skipped == skipped && !found_bad_file) {
+            lake_location_close(&r->location);
             return err;
-        r->location = (struct lake_location){0};
+        }
+        const struct buf damaged = r->location.damaged;
+
+        buf_init(&r->location.damaged);
+        lake_location_close(&r->location);
+        r->location = (struct lake_location){.damaged = damaged};
+        r->has_bad_file |= found_bad_file;
+        r->repairs = 0;
         r->msg->text[0] = '\0';
     }
 }
@@ -663,6 +742,10 @@ int lake_round_run(const struct lake_round *round, struct lake_result *result,
     TG_CHECK(round->tag_count <= ICEBERG_TAGS_MAX && strlen(round->cluster) < NAME_BYTES);
     *result = (struct lake_result){0};
     const int err = run_attempts(&r);
+    if (result->loss.text[0] != '\0' && err != TG_STALE)
+        log_warn("export", "rows are lost error=%s", log_quote(result->loss.text));
+    if (result->loss.text[0] != '\0' && (err == TG_NOT_FOUND || err == TG_CORRUPT))
+        tg_fail_with(msg, err, &result->loss); /* a step needed one of those files */
     if (err == 0 || msg->text[0] == '\0')
         tg_fail(msg, err, "%s", err != 0 ? tg_strerror(err) : "");
     pinned_read_close(&r.latest);

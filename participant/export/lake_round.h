@@ -27,6 +27,9 @@ struct lake_result {
     uint8_t used_percent;                          /* see struct lake_location */
     /* Wall clock: when a round has work even if the table does not change; 0 for never. */
     uint64_t due_us;
+    bool owes_sweep; /* a round should follow soon even if the table does not change */
+    struct tg_errmsg
+        loss; /* of rows that only the lake had, or empty; the round may still succeed */
 };
 
 /* Everything is borrowed. */
@@ -58,6 +61,7 @@ struct lake_round {
     partition_id next_partition;
     uint32_t origin_count;
     const partition_id *origins;
+    uint64_t accept_loss; /* the number that the message about a loss has given, or 0 */
     bool keep_dropped_partitions;
     version_t
         skip_to_version; /* up to here, it may miss those whose changes are gone or cannot be exported */

@@ -346,6 +346,9 @@ static int update_partitions(struct lake_work *w, const char *cause)
             err = check_columns(step, &contents->partitions[i], cause);
     if (w->has_drop)
         combine_kept(step);
+    for (uint32_t i = 0; i < contents->partition_count && err == 0; i++)
+        if (contents->partitions[i].kept)
+            err = lake_partition_repair_kept(w, &contents->partitions[i]);
     add_partitions(contents, map);
     for (uint32_t i = 0; i < map->count && err == 0; i++)
         err = lake_partition_update(
@@ -444,6 +447,10 @@ static struct lake_work *open_work(struct lake_step *step, uint64_t id, uint64_t
                                   .time_us = time_us,
                                   .list = lake_location_name(step->location),
                                   .schema = contents->schema};
+    /* A repair does not list what the snapshot that it replaces had added. Without a parent, an
+     * incremental read fails instead of missing those rows. */
+    if (id == contents->version && step->point != NULL)
+        step->snapshot.parent = 0;
     w->step = step;
     w->files = (struct lake_files){.location = step->location,
                                    .contents = contents,
@@ -478,7 +485,7 @@ int lake_step_run(struct lake_step *step)
     struct iceberg_contents *contents = step->contents;
     const char *cause = NULL;
 
-    TG_CHECK(point->version > contents->version && point->schema.ttl.seconds == 0);
+    TG_CHECK(point->version >= contents->version && point->schema.ttl.seconds == 0);
     TG_CHECK(changes == NULL ||
              (changes->after == contents->version && changes->version == point->version));
     struct lake_work *w = open_work(step, point->version, point->time_us);

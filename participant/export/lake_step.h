@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A step writes the data files and manifests that take a snapshot's contents to a later version. It does not
- * commit them. Blocking; one thread. Errors are those of lake_round.h. */
+/* A step writes the data files and manifests that take a snapshot's contents to a later version, or
+ * that repair its own. It does not commit them. Blocking; one thread. Errors are those of lake_round.h. */
 #ifndef TG_PARTICIPANT_EXPORT_LAKE_STEP_H
 #define TG_PARTICIPANT_EXPORT_LAKE_STEP_H
 

@@ -150,7 +150,8 @@ static int set_export_property(const struct named_text *property, struct job *jo
                    : tg_fail(msg, TG_INVALID, "'%s' must be copy-on-write or merge-on-read",
                              property->name);
     }
-    if (strcmp(property->name, "skip_to_version") == 0) { /* only a round reads it */
+    if (strcmp(property->name, "skip_to_version") == 0 ||
+        strcmp(property->name, "accept_loss") == 0) { /* only a round reads these */
         uint64_t version;
         const int err = parse_number(property->name, property->value, 0, INT64_MAX, &version, msg);
 

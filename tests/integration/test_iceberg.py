@@ -313,20 +313,6 @@ def test_resuming_discards_the_checkpoint_of_an_unreadable_version(cluster, tmp_
     assert set(export.check().snapshots) == {3}
 
 
-def test_damaged_key_file_pauses(shared):
-    export = Export(shared, "damaged", "(k INT, v INT) UNIQUE KEY(k)")
-    export.insert([1, 2])
-    export.start().wait()
-    (file,) = export.folder.glob("metadata/*.keys")
-    content = file.read_bytes()
-    file.write_bytes(content[8:16] + content[:8] + content[16:])
-    export.insert([1], 1)
-    export.wait_failing(f'{file.name}" has changed')
-    file.write_bytes(content)
-    export.sql("RESUME EXPORT @")
-    export.check()
-
-
 def test_schema_changes(shared):
     """Each case has a table of its own: (statements, whether the old file survives)."""
     cases = [
@@ -772,27 +758,6 @@ def test_foreign_locations_are_refused(shared):
     owner.insert([2])
     owner.wait_paused("another program has written")
     assert set(owner.objects()) == {*table.objects, f"metadata/{copy.name}"}
-
-
-@pytest.mark.long
-@pytest.mark.parametrize(
-    "kind, ending", [("data files", "parquet"), ("manifests", "manifest.avro")]
-)
-def test_missing_file_pauses(shared, kind, ending):
-    export = Export(shared, f"lacks_{kind[:4]}", f"(k INT, v INT) DUPLICATE KEY(k) {PARTITIONED}")
-    export.insert([1])
-    export.start().check()
-    (file,) = export.folder.glob(f"*/*{ending}")
-    content = file.read_bytes()
-    file.unlink()
-    export.insert([102])
-    export.wait_failing(f"lacks 1 of its 2 {kind}")
-    export.sql("STOP EXPORT @")
-    export.start().wait_failing(f"lacks 1 of its 2 {kind}")
-    file.write_bytes(content)
-    export.sql("RESUME EXPORT @")
-    export.insert([3])
-    export.check(again=True)
 
 
 def is_commit(request):

@@ -253,7 +253,9 @@ class Table:
         return [field["name"] for field in fields], sorted(map(repr, rows))
 
     def garbage(self):
-        needed = {f"metadata/{self.number}-{self.metadata['properties']['tidegate.state']}.state"}
+        state = f"{self.number}-{self.metadata['properties']['tidegate.state']}.state"
+        needed = {f"metadata/{state}", f"metadata/_{state}"} & set(self.objects)
+        assert needed
         for version, snapshot in self.by_id.items():
             needed |= {self.name(snapshot["manifest-list"]), *self.files(version)}
             needed |= {self.name(manifest["manifest_path"]) for manifest in self.manifests(version)}

@@ -53,6 +53,14 @@ const struct buf *sim_bucket_find(const char *url)
                : NULL;
 }
 
+void sim_bucket_lose(uint32_t index)
+{
+    struct sim_object *object = &bucket->objects[index];
+
+    buf_close(&object->bytes);
+    memmove(object, object + 1, (--bucket->count - index) * sizeof *object);
+}
+
 static int apply(const struct write *write)
 {
     const char *url = write->object.url;
@@ -66,10 +74,8 @@ static int apply(const struct write *write)
         tg_must_reallocarray(bucket->objects, bucket->count + 1, sizeof *bucket->objects);
     struct sim_object *object = &bucket->objects[at];
 
-    if (exists) {
-        buf_close(&object->bytes);
-        memmove(object, object + 1, (--bucket->count - at) * sizeof *object);
-    }
+    if (exists)
+        sim_bucket_lose(at);
     if (write->method != DELETE) {
         memmove(object + 1, object, (bucket->count++ - at) * sizeof *object);
         *object = write->object;

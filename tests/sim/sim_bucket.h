@@ -30,5 +30,7 @@ void sim_bucket_open(struct sim_bucket *bucket);
 void sim_bucket_close(struct sim_bucket *bucket);
 /* NULL if there is none. Valid until the next change. */
 const struct buf *sim_bucket_find(const char *url);
+/* Removes objects[index] without calling on_change. */
+void sim_bucket_lose(uint32_t index);
 
 #endif

@@ -2,6 +2,10 @@
 /* Runs the real rounds of an export, several at a time, over a bucket with late, repeated and lost requests.
  * At every instant, each snapshot of the newest commit has all its files and exactly the rows of its version.
  * No round fails in a way that would pause the job, and in the end no garbage is left.
+ *
+ * In a second test the bucket also loses files. A snapshot may then lack files, but never has wrong
+ * rows. Once the faults end, a single round either repairs everything or fails, which the status shows.
+ *
  * SEEDS=1-1000 selects seeds; SIM_TRACE=1 prints the writes. */
 #include <inttypes.h>
 #include <setjmp.h>
@@ -46,12 +50,17 @@ static struct {
     version_t version; /* its current one */
     struct buf needed; /* the URLs that it names, each followed by a newline */
     bool has_deletes;  /* in its current snapshot */
+    bool loses_files;
+    bool is_damaged;  /* files were lost since the last check of a repair */
+    bool may_fork;    /* some were metadata or states, so a late task may repeat a commit */
+    uint64_t missing; /* files that the reader has not found */
+    int last_error;   /* of the round that ended last */
     char failure[512];
 } sim;
 
 /* Over all seeds. */
 static struct {
-    uint64_t commits, delete_files, merges, checkpoints, stale, repeated;
+    uint64_t commits, delete_files, merges, checkpoints, stale, repeated, repairs, reported;
 } seen;
 
 __attribute__((format(printf, 1, 2))) static void violate(const char *format, ...)
@@ -93,7 +102,8 @@ static struct slice need(const char *url)
     const struct buf *bytes = sim_bucket_find(url);
 
     buf_printf(&sim.needed, "%s\n", url);
-    if (bytes == NULL)
+    sim.missing += bytes == NULL;
+    if (bytes == NULL && !sim.is_damaged)
         violate("commit %" PRIu64 " lacks %s", sim.newest, url);
     return bytes != NULL ? buf_slice(bytes) : slice_str("");
 }
@@ -138,8 +148,9 @@ static bool check_snapshot(uint64_t id, const char *list_url)
     uint8_t values[SIM_LAKE_KEYS] = {0};
     char url[SIM_BUCKET_URL_BYTES];
 
+    sim.missing = 0;
     list_files(list_url, &deletes, &files);
-    for (struct slice rest = buf_slice(&files); sim.failure[0] == '\0' && take_url(&rest, url);) {
+    for (struct slice rest = buf_slice(&files); sim.missing == 0 && take_url(&rest, url);) {
         const struct buf *bytes = sim_bucket_find(url);
         const struct sim_lake_row *rows = (const void *)bytes->data;
 
@@ -151,7 +162,8 @@ static bool check_snapshot(uint64_t id, const char *list_url)
             values[rows[i].key] = (uint8_t)rows[i].value;
         }
     }
-    if (memcmp(values, sim.table.values[id % ICEBERG_MERGE_BASE], sizeof values) != 0)
+    if (sim.missing == 0 &&
+        memcmp(values, sim.table.values[id % ICEBERG_MERGE_BASE], sizeof values) != 0)
         violate("snapshot %" PRIu64 " of commit %" PRIu64 " has wrong rows", id, sim.newest);
     const bool has_deletes = deletes.len > 0;
     buf_close(&deletes);
@@ -182,12 +194,18 @@ static void check_commit(const char *url)
     const int64_t current = strtoll(text_of(root, "current-snapshot-id", text), NULL, 10);
     const version_t version = (uint64_t)MAX(current, 0) % ICEBERG_MERGE_BASE;
 
-    if (version < sim.version)
+    if (version < sim.version && !sim.may_fork)
         violate("commit %" PRIu64 " goes back to version %" PRIu64, sim.newest, version);
     sim.version = version;
-    snprintf(state, sizeof state, LOCATION "/metadata/%" PRIu64 "-%s.state", sim.newest,
+    snprintf(state, sizeof state, LOCATION "/metadata/_%" PRIu64 "-%s.state", sim.newest,
              text_of(json_value_get(root, "properties"), "tidegate.state", text));
     need(state);
+    if (sim.next.round.keep_dropped_partitions) { /* the copy */
+        char *mark = strchr(state, '_');
+
+        memmove(mark, mark + 1, strlen(mark));
+        need(state);
+    }
     for (json_iter_init(&snapshots, json_value_get(root, "snapshots"));
          json_iter_element(&snapshots, &snapshot);) {
         const uint64_t id = strtoull(text_of(snapshot, "snapshot-id", text), NULL, 10);
@@ -204,7 +222,7 @@ static void on_change(const char *url, bool is_delete)
 {
     const uint64_t number = iceberg_metadata_number(url + strlen(LOCATION "/"));
 
-    if (is_delete && is_needed(url))
+    if (is_delete && is_needed(url) && !sim.may_fork)
         violate("%s was deleted, but commit %" PRIu64 " needs it", url, sim.newest);
     seen.delete_files += !is_delete && strstr(url, "-deletes.parquet") != NULL;
     seen.checkpoints += !is_delete && strstr(url, ".checkpoint") != NULL;
@@ -225,7 +243,10 @@ static void *run_task(void *data)
     const int err = lake_round_run(&task->round, &result, &msg);
 
     seen.stale += err == TG_STALE;
-    if (err != 0 &&
+    sim.last_error = err;
+    const bool is_due_to_loss = sim.is_damaged && (err == TG_NOT_FOUND || err == TG_CORRUPT ||
+                                                   (err == TG_CONFLICT && task->round.number == 0));
+    if (err != 0 && !is_due_to_loss &&
         (sim.bucket.fault_permille == 0 || (err != TG_UNREACHABLE && err != TG_CANCELED)) &&
         err != TG_STALE && !atomic_load(&task->stop))
         violate("a round failed with %s: %s", tg_strerror(err), msg.text);
@@ -248,6 +269,33 @@ static void start_task(struct task *task)
     fiber_spawn(&sim.process, true, run_task, task);
 }
 
+/* Loses some or all of the files of one kind, or of all kinds. Those that only rounds read may be
+ * cut short instead. */
+static void lose_files(void)
+{
+    static const char *const kinds[] = {"/",        "/data/", "/metadata/", "-deletes",
+                                        ".parquet", ".avro",  ".keys",      ".positions",
+                                        ".state",   ".json",  ".text"};
+    const char *kind = kinds[sim_world_below(&sim.world, sizeof kinds / sizeof kinds[0])];
+    const unsigned permille = sim_world_chance(&sim.world, 300) ? 1000 : 150;
+
+    sim.is_damaged = true;
+    for (uint32_t i = sim.bucket.count; i-- > 0;) {
+        struct sim_object *object = &sim.bucket.objects[i];
+        const char *ending = strrchr(object->url, '.');
+
+        if (strstr(object->url, kind) == NULL || !sim_world_chance(&sim.world, permille))
+            continue;
+        sim_world_trace(&sim.world, "lose %s", object->url);
+        sim.may_fork |= strstr(".json .state", ending) != NULL;
+        if (strstr(".json .state .keys .positions", ending) != NULL &&
+            sim_world_chance(&sim.world, 200))
+            object->bytes.len /= 2;
+        else
+            sim_bucket_lose(i);
+    }
+}
+
 static void step(void)
 {
     struct sim_world *world = &sim.world;
@@ -255,6 +303,8 @@ static void step(void)
     struct task *task = &sim.tasks[sim_world_below(world, TASKS_MAX)];
 
     sim_lake_table_change(&sim.table);
+    if (sim.loses_files && round->number > 0 && sim_world_chance(world, 80))
+        lose_files();
     if (sim_world_chance(world, 80))
         round->merge_on_read = !round->merge_on_read;
     if (sim_world_chance(world, 100))
@@ -294,7 +344,66 @@ static void check_end(void)
     }
 }
 
-static void run_seed(uint64_t seed)
+/* Lets the running tasks end, and runs the round of an idle table. Returns false if that fails. */
+static bool check_repair(void)
+{
+    const unsigned fault_permille = sim.bucket.fault_permille;
+    char url[SIM_BUCKET_URL_BYTES];
+
+    run_out();
+    sim.bucket.fault_permille = 0;
+    start_task(sim.tasks); /* catches up, but may put its sweep off */
+    run_out();
+    if (sim_world_chance(&sim.world, 500))
+        lose_files();
+    start_task(sim.tasks);
+    run_out();
+    sim.bucket.fault_permille = fault_permille;
+    if (sim.last_error != 0) {
+        if (!sim.next.round.keep_dropped_partitions || !sim.may_fork)
+            violate("a round could not repair the table: %s", tg_strerror(sim.last_error));
+        seen.reported++;
+        return false;
+    }
+    seen.repairs += sim.is_damaged;
+    sim.is_damaged = sim.may_fork = false;
+    sim.newest = sim.next.round.number;
+    snprintf(url, sizeof url, LOCATION "/metadata/v%" PRIu64 ".metadata.json", sim.newest);
+    check_commit(url);
+    if (sim.version != sim.table.version)
+        violate("the repaired table is behind");
+    for (int i = 0; i < TAGS; i++) {
+        const struct lake_tag *tag = &sim.next.tags[i];
+        const struct slice metadata = need(url);
+        char ref[64];
+
+        snprintf(ref, sizeof ref, "\"%s\":{\"snapshot-id\":%" PRIu64 ",", tag->name, tag->version);
+        if (tag->version > 0 && memmem(metadata.data, metadata.len, ref, strlen(ref)) == NULL)
+            violate("the repaired table lacks tag %s", tag->name);
+    }
+    return true;
+}
+
+static void run_steps(void)
+{
+    for (int i = 1; i <= STEPS && sim.failure[0] == '\0'; i++) {
+        step();
+        if (sim.loses_files && i % (STEPS / 5) == 0 && !check_repair())
+            return;
+    }
+    run_out();
+    sim.bucket.fault_permille = 0;
+    for (int i = 0; i < 2; i++) { /* a commit makes garbage of what crashed tasks wrote for it */
+        sim_lake_table_change(&sim.table);
+        start_task(sim.tasks);
+        run_out();
+    }
+    start_task(sim.tasks);
+    run_out();
+    check_end();
+}
+
+static void run_seed(uint64_t seed, bool loses_files)
 {
     struct sim_world *world = &sim.world;
 
@@ -319,20 +428,11 @@ static void run_seed(uint64_t seed)
                                        .keep_seconds = sim_world_below(world, 4),
                                        .file_rows = sim_world_between(world, 4, 40)},
                              .tags = {{.name = "a"}, {.name = "b"}}};
+    sim.loses_files = loses_files;
+    sim.next.round.keep_dropped_partitions = loses_files && sim_world_chance(world, 250);
     sim_bucket_open(&sim.bucket);
     sim_lake_table_open(&sim.table);
-    for (int i = 0; i < STEPS && sim.failure[0] == '\0'; i++)
-        step();
-    run_out();
-    sim.bucket.fault_permille = 0;
-    for (int i = 0; i < 2; i++) { /* a commit makes garbage of what crashed tasks wrote for it */
-        sim_lake_table_change(&sim.table);
-        start_task(sim.tasks);
-        run_out();
-    }
-    start_task(sim.tasks);
-    run_out();
-    check_end();
+    run_steps();
     seen.repeated += sim.bucket.repeated;
     fiber_kill_all();
     sim_bucket_close(&sim.bucket);
@@ -340,9 +440,9 @@ static void run_seed(uint64_t seed)
     buf_close(&sim.needed);
 }
 
-static void expect_pass(uint64_t seed)
+static void expect_pass(uint64_t seed, bool loses_files)
 {
-    run_seed(seed);
+    run_seed(seed, loses_files);
     if (sim.failure[0] != '\0')
         fail_msg("SEEDS=%" PRIu64 "-%" PRIu64 ": %s", seed, seed, sim.failure);
 }
@@ -351,7 +451,7 @@ static void expect_pass(uint64_t seed)
 static void test_overtaken_check_of_the_server(void **state)
 {
     (void)state;
-    expect_pass(323);
+    expect_pass(323, false);
 }
 
 static void test_seeds(void **state)
@@ -360,7 +460,7 @@ static void test_seeds(void **state)
 
     (void)state;
     for (uint64_t seed = seeds.first; seed <= seeds.last; seed++)
-        expect_pass(seed);
+        expect_pass(seed, false);
     print_message("%" PRIu64 " commits, %" PRIu64 " delete files, %" PRIu64 " checkpoints, %" PRIu64
                   " overtaken rounds, %" PRIu64 " late writes\n",
                   seen.commits, seen.delete_files, seen.checkpoints, seen.stale, seen.repeated);
@@ -369,9 +469,23 @@ static void test_seeds(void **state)
                     seen.stale > 0 && seen.repeated > 0);
 }
 
+static void test_lost_files(void **state)
+{
+    const struct sim_seeds seeds = sim_seeds_of(SEEDS_DEFAULT / 2);
+
+    (void)state;
+    for (uint64_t seed = seeds.first; seed <= seeds.last; seed++)
+        expect_pass(seed, true);
+    print_message("%" PRIu64 " repairs, %" PRIu64 " reported losses\n", seen.repairs,
+                  seen.reported);
+    if (seeds.last - seeds.first >= 20)
+        assert_true(seen.repairs > 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_seeds),
+                                       cmocka_unit_test(test_lost_files),
                                        cmocka_unit_test(test_overtaken_check_of_the_server)};
 
     fiber_pthread_use();

@@ -267,7 +267,7 @@ PROBLEM(routine_load_lagging, WARNING, 0, "TidegateRoutineLoadLagging",
     "Raise their desired_concurrent_number, or add participants.",
     "monitoring.md#tidegateroutineloadlagging")
 PROBLEM(export_failing, WARNING, 0, "TidegateExportFailing",
-    "An error has paused these exports, or their rounds fail and are retried.",
+    "An error has paused these exports, their rounds fail and are retried, or they have lost files of dropped partitions.",
     "`SHOW EXPORT FOR {db}.{name}` has the error. Correct it; if the job is paused: `RESUME EXPORT {db}.{name}`",
     "monitoring.md#tidegateexportfailing")
 PROBLEM(export_lagging, WARNING, 0, "TidegateExportLagging",

@@ -321,6 +321,9 @@ int apply_load_job_alter(struct state *state, const struct command_job *command,
         free(t.job->lake.location);
         t.job->lake.location = tg_must_strdup(job->lake.location);
         inherit_settings(state, t.job, job);
+        const char *loss = properties_get(&job->targets[0].headers, "accept_loss");
+        if (loss != NULL && t.job->lake.keep_dropped_partitions)
+            properties_set(&t.job->targets[0].headers, "accept_loss", loss);
         kept_start(state, t.job, false);
     }
     kept_start(state, job, false);

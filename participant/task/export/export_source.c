@@ -15,6 +15,7 @@
 
 enum {
     FETCH_RETRY_MS = 3000, /* a client waits */
+    SWEEP_INTERVALS = 2,   /* without a change, after which a sweep is no longer put off */
     ROUND_RETRY_MS = 10000
 };
 
@@ -100,7 +101,8 @@ static bool is_read_again(const char *name)
 
     if (!iceberg_object_parse(name, &object, &kind))
         return iceberg_metadata_number(name) != 0;
-    return kind == ICEBERG_STATE || kind == ICEBERG_KEYS || kind == ICEBERG_POSITIONS;
+    return kind == ICEBERG_STATE || kind == ICEBERG_HIDDEN_STATE || kind == ICEBERG_KEYS ||
+           kind == ICEBERG_POSITIONS;
 }
 
 /* Runs the round of a live table, and then updates the table's alias if it has or needs one. */
@@ -175,6 +177,9 @@ static int run_round(const struct export_resources *resources, struct task *task
 
     if (skip != NULL && !ascii_parse_uint(skip, 0, INT64_MAX, &round.skip_to_version))
         round.skip_to_version = 0;
+    const char *accepted = properties_get(&order->target.headers, "accept_loss");
+    if (accepted != NULL && !ascii_parse_uint(accepted, 0, INT64_MAX, &round.accept_loss))
+        round.accept_loss = 0;
     for (uint32_t i = 0; i < order->tag_count; i++)
         tags[i] = (struct lake_tag){.name = order->tags[i].name, .version = order->tags[i].version};
     int err =
@@ -189,6 +194,10 @@ static int run_round(const struct export_resources *resources, struct task *task
         err = withdraw(&round, order, &lake.progress, &result, msg);
     else if (err == 0)
         err = export_live(&round, order, &lake.progress, &result, msg);
+    if (err == 0 && lake.is_table_job && result.number > 0) {
+        round.store.location = lake.location;
+        err = lake_database_confirm_folder(&round.store, round.id, lake.progress.folder, msg);
+    }
     free(tags);
     task->reply.exported = (struct export_progress){.number = result.number,
                                                     .version = result.version,
@@ -203,6 +212,11 @@ static int run_round(const struct export_resources *resources, struct task *task
     task->reply.exported.is_withdrawn = lake.progress.is_withdrawn;
     memcpy(task->reply.exported.folder, lake.progress.folder, EXPORT_FOLDER_BYTES);
     const uint64_t now_us = clock_wall_us(task->loads->clock);
+    const uint64_t sweep_us = now_us + SWEEP_INTERVALS * order->limits.batch_seconds * 1000000;
+
+    memcpy(task->reply.error, result.loss.text, sizeof task->reply.error);
+    if (result.owes_sweep && (result.due_us == 0 || result.due_us > sweep_us))
+        result.due_us = sweep_us;
     if (result.due_us != 0)
         task->reply.due_in_ms = 1 + (result.due_us > now_us ? result.due_us - now_us : 0) / 1000;
     return err;

@@ -174,21 +174,36 @@ static void test_late_tidy_spares_later_files(void **state)
     lake_location_close(&late);
 }
 
-static void test_missing_file_counts_only_in_the_newest_state(void **state)
+static void test_sweep_finds_missing_files(void **state)
 {
-    struct lake_location late = load();
-    struct iceberg_contents *current = &late.state.current;
+    struct lake_location l = load();
+    const struct iceberg_object list = add(&l, 1);
+    char name[ICEBERG_NAME_BYTES];
 
     (void)state;
-    assert_true(commit(&late));
-    struct iceberg_partition *p = ICEBERG_APPEND(current->partitions, current->partition_count);
-    ICEBERG_APPEND(p->files, p->file_count)->object = (struct iceberg_object){1, 1};
-    assert_int_equal(lake_location_tidy(&late, true, NULL), TG_CORRUPT);
-    struct lake_location next = load();
-    assert_true(commit(&next));
-    assert_int_equal(lake_location_tidy(&late, true, NULL), 0);
-    lake_location_close(&next);
+    assert_true(commit(&l));
+    assert_false(lake_location_lacks(&l, list, ICEBERG_MANIFEST_LIST));
+    iceberg_object_name(list, ICEBERG_MANIFEST_LIST, name);
+    assert_int_equal(object_store_delete(l.store, name, NULL), 0);
+    assert_int_equal(lake_location_tidy(&l, true, NULL), 0);
+    assert_true(lake_location_lacks(&l, list, ICEBERG_MANIFEST_LIST));
+    assert_false(lake_location_lacks(&l, add(&l, 2), ICEBERG_MANIFEST_LIST));
+    lake_location_close(&l);
+}
+
+static void test_late_commit_after_lost_metadata_deletes_nothing(void **state)
+{
+    struct lake_location late = load(), live = load();
+    const struct iceberg_object needed = add(&live, 1);
+
+    (void)state;
+    assert_true(commit(&live) && commit(&live));
+    assert_int_equal(object_store_delete(live.store, "metadata/v1.metadata.json", NULL), 0);
+    assert_int_equal(object_store_delete(live.store, "metadata/v2.metadata.json", NULL), 0);
+    commit(&late);
+    assert_true(exists(needed));
     lake_location_close(&late);
+    lake_location_close(&live);
 }
 
 static void test_repeated_number_is_no_commit(void **state)
@@ -213,7 +228,8 @@ static void test_retired_files_stay_while_a_snapshot_has_them(void **state)
         {.id = 20, .list.number = 2, .superseded_us = 1},
         {.id = 5, .list.number = 3, .superseded_us = 9, .detached = true},
         {.id = 30, .list.number = 4}};
-    struct iceberg_retired retired[] = {{{1, 1}, 2}, {{1, 2}, 4}, {{2, 3}, 4}, {{3, 4}, 4}};
+    struct iceberg_retired retired[] = {
+        {{1, 1}, 2, false}, {{1, 2}, 4, false}, {{2, 3}, 4, false}, {{3, 4}, 4, false}};
     struct iceberg_state s = {.current.version = 30,
                               .snapshots = snapshots,
                               .snapshot_count = 4,
@@ -415,7 +431,8 @@ int main(void)
         IN_DIR(test_files_of_a_catalog_are_foreign_only_without_ours),
         IN_DIR(test_tiny_files_are_charged_in_full),
         IN_DIR(test_late_tidy_spares_later_files),
-        IN_DIR(test_missing_file_counts_only_in_the_newest_state),
+        IN_DIR(test_sweep_finds_missing_files),
+        IN_DIR(test_late_commit_after_lost_metadata_deletes_nothing),
         IN_DIR(test_repeated_number_is_no_commit),
         IN_DIR(test_no_escape_from_the_allowed_folder),
         cmocka_unit_test(test_retired_files_stay_while_a_snapshot_has_them),

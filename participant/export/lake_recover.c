@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A late task may still delete the garbage of any commit that was ever made. Recovery therefore
+ * never goes back to an earlier state or number. It finds the last commit of which the job or the
+ * location has a trace, and continues after that one, with its state or with none.
+ *
+ * Recovery only writes a metadata file again and removes a wrong hint, so a crash leaves nothing
+ * to clean up. */
+#include "participant/export/lake_recover.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "common/base/ascii.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+
+/* ---- Finding the last commit ---- */
+
+struct traces {
+    uint64_t known, hint; /* the last commit according to the job, and to the hint */
+    bool has_known;       /* some file was written for that commit of the job */
+    uint64_t newest;      /* of the metadata files */
+    uint64_t last;        /* the highest number that is known to have been committed */
+};
+
+static int note_trace(void *data, const char *name)
+{
+    struct traces *t = data;
+    struct iceberg_object object;
+    enum iceberg_kind kind;
+
+    t->newest = MAX(t->newest, iceberg_metadata_number(name));
+    t->last = MAX(t->last, t->newest);
+    if (!iceberg_object_parse(name, &object, &kind) || object.number == 0 ||
+        object.number >= INT64_MAX)
+        return 0;
+    t->has_known |= object.number == t->known;
+    /* A file is written after the commit that precedes its own. */
+    t->last = MAX(t->last, object.number == t->hint ? object.number : object.number - 1);
+    return 0;
+}
+
+static int find_traces(struct lake_location *l, struct traces *t, struct tg_errmsg *msg)
+{
+    int err = lake_location_read_hint(l, &t->hint, msg);
+
+    if (err != 0 || (err = object_store_list(l->store, "data/", note_trace, t, msg)) != 0 ||
+        (err = object_store_list(l->store, "metadata/", note_trace, t, msg)) != 0)
+        return err;
+    /* An emptied folder looks like one that is not mounted or not shared. Writing to such a folder
+     * would start a second copy, and leave the readers' copy behind. */
+    if (lake_location_is_folder(l) && !t->has_known && MAX(t->newest, t->hint) < t->known)
+        return tg_fail(msg, TG_NOT_FOUND,
+                       "\"%s\" has no file of commit %" PRIu64
+                       ", which was written earlier; mount the same folder on all participants, or "
+                       "if its files were deleted, stop the export and create it again",
+                       object_store_url(l->store), t->known);
+    return t->hint > t->last ? object_store_delete(l->store, LAKE_HINT, msg) : 0;
+}
+
+/* ---- Lost metadata ---- */
+
+struct state_search {
+    struct iceberg_object found; /* the number is given, and the id is 0 until one is found */
+    bool is_ambiguous;           /* several tasks have tried to commit the number */
+};
+
+static int note_state(void *data, const char *name)
+{
+    struct state_search *search = data;
+    struct iceberg_object object;
+    enum iceberg_kind kind;
+
+    if (iceberg_object_parse(name, &object, &kind) && object.number == search->found.number &&
+        (kind == ICEBERG_STATE || kind == ICEBERG_HIDDEN_STATE)) {
+        search->is_ambiguous |= search->found.id != 0 && search->found.id != object.id;
+        search->found = object;
+    }
+    return 0;
+}
+
+/* Reads the only state of that number. TG_CORRUPT if there is none, or several. */
+static int read_only_state(struct lake_location *l, const struct lake_round *round, uint64_t number,
+                           struct tg_errmsg *msg)
+{
+    struct state_search search = {.found.number = number};
+    int err = object_store_list(l->store, "metadata/", note_state, &search, msg);
+
+    if (err == 0 && (search.found.id == 0 || search.is_ambiguous))
+        return TG_CORRUPT;
+    if (err == 0)
+        err = lake_location_read_state(l, search.found, msg);
+    return err != 0 ? err : lake_location_check_owner(l, round->cluster, round->id, msg);
+}
+
+/* TG_CORRUPT if the commit has lost its state. */
+static int restore_metadata(struct lake_location *l, const struct lake_round *round,
+                            uint64_t number, struct tg_errmsg *msg)
+{
+    int err = read_only_state(l, round, number, msg);
+
+    if (err == 0 && (err = lake_location_restore_metadata(l, msg)) == 0 &&
+        (err = lake_location_load(l, number, msg)) == 0)
+        log_warn("export", "wrote lost metadata again table=%s.%s commit=%" PRIu64, round->db,
+                 round->table, number);
+    return err;
+}
+
+/* ---- A lost state ---- */
+
+/* Continues the UUID and the field ids of a metadata file, if that is readable. A catalog would
+ * otherwise see another table, or old ids with a new meaning. */
+static int inherit_identity(struct lake_location *l, uint64_t number, struct tg_errmsg *msg)
+{
+    struct buf json = BUF_INIT;
+    struct json_doc *doc = NULL;
+    int err = lake_location_read_metadata(l, &number, &json, msg);
+
+    if (err == 0 && (err = json_doc_parse(json.data, json.len, NULL, &doc, msg)) == 0) {
+        const struct json_value *root = json_doc_root(doc);
+        char text[24];
+        uint64_t id;
+
+        ascii_copy(l->state.uuid, sizeof l->state.uuid,
+                   json_value_text(json_value_get(root, "table-uuid")));
+        ascii_copy(text, sizeof text, json_value_text(json_value_get(root, "last-column-id")));
+        if (ascii_parse_uint(text, 0, ICEBERG_FIELD_ID_MAX, &id))
+            l->state.last_field_id = (uint32_t)id;
+    }
+    json_doc_close(doc);
+    buf_close(&json);
+    return err == TG_NOT_FOUND || err == TG_CORRUPT ? 0 : err;
+}
+
+static int restart(struct lake_location *l, const struct lake_round *round, const struct traces *t,
+                   struct tg_errmsg *msg)
+{
+    /* Another export may have begun in the emptied location. */
+    int err = read_only_state(l, round, t->newest, msg);
+
+    if ((err != 0 && err != TG_CORRUPT) || (err = lake_location_check_newest(l, t->last, msg)) != 0)
+        return err;
+    /* A job that has recorded no commit does not know whose files these are. */
+    if (t->known == 0 || round->keep_dropped_partitions)
+        return tg_fail(
+            msg, t->known == 0 ? TG_CONFLICT : TG_CORRUPT,
+            "\"%s\" has lost the metadata or the state of commit %" PRIu64
+            ", and may have the only copy of some rows; restore its folder metadata, or "
+            "run STOP EXPORT and create the export in an empty location, which will lack "
+            "dropped partitions",
+            object_store_url(l->store), t->last);
+    record_close(iceberg_state_record, &l->state);
+    l->state.self.number = t->last;
+    l->state.next_schema_id = (uint32_t)(t->last % INT32_MAX); /* a commit adds at most one */
+    l->is_restarted = true;
+    log_warn("export", "the state is lost; writing all files again table=%s.%s commit=%" PRIu64,
+             round->db, round->table, t->last);
+    return inherit_identity(l, t->newest, msg);
+}
+
+int lake_recover_load(struct lake_location *l, const struct lake_round *round,
+                      struct tg_errmsg *msg)
+{
+    struct traces t = {.known = round->number, .last = round->number};
+    int err = lake_location_load(l, round->number, msg);
+    const bool seems_empty = err == 0 && l->state.self.number == 0;
+
+    if ((err != TG_CORRUPT && !seems_empty) || (err = find_traces(l, &t, msg)) != 0)
+        return err;
+    err = lake_location_load(l, t.last, msg);
+    /* The state may be the only trace of the commit after the last known one. */
+    for (uint64_t number = t.last; err == TG_CORRUPT && number <= t.last + 1; number++)
+        err = restore_metadata(l, round, number, msg);
+    if (err == TG_CORRUPT)
+        err = restart(l, round, &t, msg);
+    if (err == 0)
+        msg->text[0] = '\0';
+    return err;
+}

@@ -1,0 +1,216 @@
+# SPDX-License-Identifier: Apache-2.0
+"""After files of an export are lost, the lake equals the table again, or the status names it."""
+
+import ast
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+import tide
+from export_history import PARTITIONED, DatabaseExport, Export
+from iceberg_table import Table
+from object_server import ObjectServer
+from test_iceberg import start
+from tide import wait_until
+
+pytestmark = [pytest.mark.parquet, pytest.mark.long]
+DEFINITION = f"(k INT, v INT) UNIQUE KEY(k) {PARTITIONED}"
+KEYS = [*range(12), *range(100, 112)]
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    with start(tide.Cluster, tmp_path_factory.mktemp("lake")) as c:
+        yield c
+
+
+def start_export(c, name, server=None, **properties):
+    """Exports two partitions, a tag on version 1, and in version 2 a delete file for p0."""
+    export = Export(c, name, DEFINITION, server, write_mode="merge-on-read", **properties)
+    export.insert(KEYS)
+    export.sql("CREATE SAVEPOINT first ON @")
+    export.insert([1], 1)
+    return export, export.start().check()
+
+
+def start_keeping(c, name):
+    export, _ = start_export(c, name, keep_dropped_partitions="true")
+    export.insert([2], 2)
+    export.sql("ALTER TABLE @ DROP PARTITION p0")
+    return export, export.wait()
+
+
+def lose(export, *patterns):
+    for pattern in patterns:
+        files = list(export.folder.glob(pattern))
+        assert files, pattern
+        for file in files:
+            file.unlink()
+
+
+def wait_commit(export, after):
+    wait_until("a commit", lambda: int(export.job()["MetadataNumber"]) > after.number)
+
+
+def assert_keys(export, *keys):
+    table = export.wait()
+    assert sorted(ast.literal_eval(row)[0] for row in table.read(table.version)[1]) == [*keys]
+
+
+def is_reported(export):
+    text = tide.request(export.c.address(), "GET", "/api/status").text()
+    return "export_failing" in text and export.name in text
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    ["data/*", "*/*-deletes.parquet", "*/*.avro", "*/*.keys", "*/*.state", "metadata/*"],
+)
+def test_idle_table_keeps_its_snapshot_id(shared, pattern):
+    export, before = start_export(shared, "idle_" + re.sub(r"\W", "", pattern))
+    lose(export, pattern)
+    export.sql("RESUME EXPORT @")
+    wait_commit(export, before)
+    table = export.check(again=True)
+    assert sorted(s["snapshot-id"] for s in table.metadata["snapshots"]) == [1, 2]
+    if pattern != "metadata/*":
+        assert table.metadata["table-uuid"] == before.metadata["table-uuid"]
+    if "deletes" in pattern:  # the other partition stays
+        assert len(table.files(2).keys() & before.files(2).keys()) == 1
+    assert any(f"again table=d.{export.name}" in node.log() for node in shared.participants)
+    export.insert([2, 102], 2)
+    export.check(again=True)
+
+
+@pytest.mark.parametrize("ending", ["keys", "positions", "parquet", "state", "json", "text"])
+def test_damaged_files(shared, ending):
+    export, _ = start_export(shared, f"damaged_{ending}")
+    export.insert(range(20, 60))  # so that the update copies a file instead of the partition
+    before = export.check()
+    for file in export.folder.glob(f"*/*.{ending}"):
+        if ending != "parquet" or file.name.startswith("3-"):
+            file.write_bytes(b"9" * file.stat().st_size)
+    export.insert([2, 3, 4, 20, 21, 22, 23], 2)
+    wait_commit(export, before)
+    export.check(again=True)
+
+
+def test_emptied_bucket(shared):
+    with ObjectServer() as server:
+        export, before = start_export(shared, "emptied", server)
+        server.objects.clear()
+        export.sql("RESUME EXPORT @")
+        wait_commit(export, before)
+        assert set(export.check(again=True).snapshots) == {1, 2}
+        export.sql("STOP EXPORT @")
+
+
+def test_unmounted_folder_gets_no_second_copy(shared):
+    export, _ = start_export(shared, "unmounted")
+    moved = export.folder.rename(export.folder.with_suffix(".moved"))
+    export.insert([2], 2)
+    export.wait_failing("mount the same folder")
+    wait_until("the status names the table", lambda: is_reported(export))
+    assert not export.folder.exists()
+    moved.rename(export.folder)
+    export.check(again=True)
+
+
+def test_kept_partition_survives_all_but_the_loss_of_its_data(shared):
+    export, table = start_keeping(shared, "survives")
+    orphans = "*/[0-9]*.state", "*/*.keys", "*/*swept.text"
+    for patterns in orphans, ["*/_*.state"], ["*/*.json", "*/*.avro"], ["*/*-deletes.parquet"]:
+        lose(export, *patterns)
+        export.insert([101], table.number)
+        wait_commit(export, table)
+        assert_keys(export, *KEYS)
+        table = export.wait()
+
+
+def test_lost_rows_are_reported_until_they_are_given_up(shared):
+    export, table = start_keeping(shared, "given_up")
+    lose(export, "data/*")
+    for version in 5, 6:  # the export goes on
+        export.insert([101], version)
+        wait_until("it is exported", lambda v=version: int(export.job()["Version"]) == v)
+        assert "has lost 12 rows of dropped partitions" in export.job()["LastError"]
+    wait_until("the status names the table", lambda: is_reported(export))
+
+    def wait_error(text):
+        error = wait_until(text, lambda: text in (e := export.job()["LastError"]) and e)
+        return re.search(r'"accept_loss" = "(\d+)"', error)[1]
+
+    code = wait_error("lost 12 rows")
+    export.sql("PAUSE EXPORT @")
+    for name in table.files(4):
+        if name.startswith("data/1-"):
+            (export.folder / name).write_bytes(table.objects[name])
+    export.alter(accept_loss=code)  # of another loss
+    code = wait_error("lost 1 rows")
+    before = Table(export.objects())
+    export.alter(accept_loss=code)
+    wait_commit(export, before)
+    assert_keys(export, *(k for k in KEYS if k != 2))
+    wait_until("the status is clean", lambda: not is_reported(export))
+
+
+def test_lost_state_deletes_no_kept_file(shared):
+    export, table = start_keeping(shared, "stateless")
+    lose(export, "metadata/*.state")
+    export.insert([101], 5)
+    export.wait_failing("run STOP EXPORT")
+    export.sql("STOP EXPORT @")
+    lose(export, "metadata/*")
+    export.properties["keep_dropped_partitions"] = "false"
+    export.start().wait_paused("may have the only copy")
+    assert set(export.objects()) == {name for name in table.objects if name.startswith("data/")}
+    export.sql("STOP EXPORT @")
+
+
+def test_files_of_a_database(shared):
+    export = DatabaseExport(shared, "records", "a", "b").start()
+    export.wait(a=0, b=1)
+    export.sql("PAUSE EXPORT lake")
+    own = Path(export.location, "_tidegate")
+    before = {file.name: file.read_text() for file in own.iterdir() if file.suffix != ".json"}
+    shutil.rmtree(own)
+    export.sql("ALTER TABLE a RENAME c")
+    export.create("a", 7)
+    export.sql("RESUME EXPORT lake")
+    assert export.wait(a=7, b=1, c=0)["c"] == "a/renamed"
+    wait_until("all are back", lambda: all((own / name).exists() for name in before))
+    assert {name: (own / name).read_text() for name in before} == before
+
+
+def test_database_gives_up_lost_rows(shared):
+    export = DatabaseExport(shared, "archive", keep_dropped_partitions="true")
+    export.sql(f"CREATE TABLE t {DEFINITION}")
+    export.sql("INSERT INTO t VALUES (1, 0), (101, 0)")
+    export.start().sql("ALTER TABLE t DROP PARTITION p0")
+    wait_until("the drop is exported", lambda: int(export.jobs()["t"]["Version"]) == 2)
+    shutil.rmtree(Path(export.location, "t", "data"))
+    export.sql("RESUME EXPORT lake")
+    advice = wait_until(
+        "the loss is reported",
+        lambda: re.search(r"PROPERTIES \(.*?\)", export.jobs()["t"]["LastError"]),
+    )
+    export.sql("PAUSE EXPORT lake")
+    export.sql(f"ALTER EXPORT lake {advice[0]}")
+    export.sql("RESUME EXPORT lake")
+    wait_until("the row is given up", lambda: int(export.jobs()["t"]["Rows"]) == 1)
+
+
+def test_requests_of_a_small_commit(shared):
+    with ObjectServer() as server:
+        export = Export(shared, "cheap", "(k INT, v INT) DUPLICATE KEY(k)", server, interval=999)
+        export.insert([1])
+        before = export.start().check()
+        requests = []
+        server.hook = lambda r: requests.append(r.command == "PUT" or "list-type" in r.path)
+        export.insert([2])
+        export.sql("RESUME EXPORT @")
+        wait_commit(export, before)
+        assert sum(requests) == 9
+        export.sql("STOP EXPORT @")
