@@ -87,6 +87,7 @@ struct leader_client {
     struct loop_timer *discovery_timer;
     struct { /* the period of this discovery in which others have reached one leader */
         uint64_t term, first_ms, last_ms;
+        uint64_t leader; /* 0 if it is not known */
     } witnessed;
 };
 
@@ -225,13 +226,14 @@ static void end_calls_if_cut_off(struct leader_client *c)
     }
 }
 
-/* `term` is 0 if it is not known. */
-static void record_witness(struct leader_client *c, uint64_t term)
+/* Notes that another node reaches a leader. `leader` and `term` are 0 if they are not known. */
+static void record_witness(struct leader_client *c, uint64_t leader, uint64_t term)
 {
     const uint64_t now = loop_now_ms(c->loop);
 
     if (term != c->witnessed.term || now - c->witnessed.last_ms > WITNESS_MS)
         c->witnessed.first_ms = now;
+    c->witnessed.leader = leader;
     c->witnessed.term = term;
     c->witnessed.last_ms = now;
     end_calls_if_cut_off(c);
@@ -253,7 +255,7 @@ void leader_client_suspect_own_links(struct leader_client *c)
         if (is_in_contact(c, i))
             return;
     if (c->discovering)
-        record_witness(c, 0);
+        record_witness(c, 0, 0);
 }
 
 static void set_leader(struct leader_client *c, int leader)
@@ -354,8 +356,12 @@ static void on_probe_reply(void *data, const struct rpc_reply *reply)
     } else {
         c->suspect_until_ms[peer] = 0;
         learn_from_status(c, &status);
+        /* A leader that has restarted no longer leads, but its followers name it until their election
+         * timeout. A node that reaches it is not cut off. */
+        if (status.coordinator != 0 && status.coordinator == c->witnessed.leader)
+            memset(&c->witnessed, 0, sizeof c->witnessed);
         if (link_is_up(vitals_link(&status.vitals, false, status.leader)))
-            record_witness(c, status.term);
+            record_witness(c, status.leader, status.term);
         if (status.leader != 0 && status.leader == status.coordinator)
             set_leader(c, peer);
         else if (status.leader != 0 && c->probes < 2 * c->peer_count) /* hints can form a cycle */

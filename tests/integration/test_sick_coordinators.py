@@ -152,3 +152,12 @@ def test_leader_on_frozen_file_system_refuses_clients_and_resumes(cluster):
         disk.thaw()
     c.wait_probes()
     c.load_ok("t", b"2\n", node=node.http)
+
+
+def test_restarted_leader_cuts_no_participant_off(cluster):
+    """Until their election timeout, the followers still name the restarted node as their leader."""
+    c = cluster(3, 1, coordinator=["election_timeout_ms=5000"])
+    c.leader().kill()
+    c.start_stopped()
+    c.wait_ready()
+    assert "is cut off" not in c.participants[0].log_path.read_text()

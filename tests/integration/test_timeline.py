@@ -148,7 +148,9 @@ def test_old_times_come_from_the_archive(cluster):
         c.wait_healthy()
 
     forget_fetched_times()
-    assert [len(scan(f"as_of={us - 1}").text().splitlines()) for us in times] == [*range(LOADS)]
+    for count, us in enumerate(times):
+        response = scan(f"as_of={us - 1}")
+        assert (response.status, len(response.text().splitlines())) == (200, count), response.text()
     c.sql("DROP TABLE __tidegate.archive FORCE")
     forget_fetched_times()
     tide.wait_until("the time is lost", lambda: "has lost it" in scan(f"as_of={times[1]}").text())
