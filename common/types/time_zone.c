@@ -363,12 +363,15 @@ void time_zone_to_instants(const struct time_zone *zone, int64_t *us, size_t cou
         us[i] -= time_zone_local_offset(zone, calendar_floor_div(us[i], second_us)) * second_us;
 }
 
-/* Whether `b` has the offsets of `a` on both sides of each past transition of `a`. */
-static bool agrees_at_transitions(const struct time_zone *a, const struct time_zone *b)
+/* Whether `b` has the offsets of `a` on both sides of each past transition of `a` after `since`. */
+static bool agrees_at_transitions(const struct time_zone *a, const struct time_zone *b,
+                                  int64_t since)
 {
     for (uint32_t i = 0; i < a->period_count; i++) {
         const int64_t end = a->periods[i].end;
 
+        if (end <= since)
+            continue;
         if (time_zone_offset(b, end - 1) != a->periods[i].offset ||
             time_zone_offset(b, end) != time_zone_offset(a, end))
             return false;
@@ -376,7 +379,7 @@ static bool agrees_at_transitions(const struct time_zone *a, const struct time_z
     return true;
 }
 
-bool time_zone_same_offsets(const struct time_zone *a, const struct time_zone *b)
+bool time_zone_same_offsets(const struct time_zone *a, const struct time_zone *b, int64_t since)
 {
     const bool have_same_rules =
         a->offset == b->offset && a->has_dst == b->has_dst &&
@@ -384,7 +387,8 @@ bool time_zone_same_offsets(const struct time_zone *a, const struct time_zone *b
                          memcmp(&a->dst_start, &b->dst_start, sizeof a->dst_start) == 0 &&
                          memcmp(&a->dst_end, &b->dst_end, sizeof a->dst_end) == 0));
 
-    return have_same_rules && agrees_at_transitions(a, b) && agrees_at_transitions(b, a);
+    return have_same_rules && agrees_at_transitions(a, b, since) &&
+           agrees_at_transitions(b, a, since);
 }
 
 bool time_zone_equal(const struct time_zone *a, const struct time_zone *b)

@@ -61,8 +61,9 @@ void time_zone_close(struct time_zone *zone);
 
 /* Whether both have the same name, or the same fixed offset. */
 bool time_zone_equal(const struct time_zone *a, const struct time_zone *b);
-/* Whether both have the same offset at every instant, whatever their names. */
-bool time_zone_same_offsets(const struct time_zone *a, const struct time_zone *b);
+/* Whether both have the same offset at every instant from `since` (Unix seconds) on, whatever their
+ * names. */
+bool time_zone_same_offsets(const struct time_zone *a, const struct time_zone *b, int64_t since);
 /* The offset in effect at an instant. A NULL zone is UTC. */
 int32_t time_zone_offset(const struct time_zone *zone, int64_t instant);
 /* The offset of a local time. One that is repeated or skipped has that from before the transition. */

@@ -182,8 +182,10 @@ void ddl_alter_find_timestamp(struct statement *stmt, const struct schema *schem
         const struct schema_column *old = modified_column(schema, stmt->change.list, i);
 
         if (old != NULL && declared_type_is_timestamp(old) !=
-                               declared_type_is_timestamp(&stmt->change.list[i].column))
+                               declared_type_is_timestamp(&stmt->change.list[i].column)) {
             memcpy(stmt->timestamp_column, old->name, sizeof stmt->timestamp_column);
+            stmt->has_early_timestamps = true;
+        }
     }
 }
 

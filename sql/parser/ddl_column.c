@@ -234,6 +234,12 @@ static void widen_auto_column(struct statement *stmt, struct schema_column *colu
         column->type = (struct column_type){.kind = TYPE_BIGINT};
 }
 
+/* Whether the text of a time begins with a year of four digits, and that year is after 1970. */
+static bool is_after_1970(const char *time)
+{
+    return strspn(time, "0123456789") == 4 && strncmp(time, "1970", 4) > 0;
+}
+
 /* Parses the type and the attributes. */
 static void parse_definition(struct sql_lexer *lexer, struct statement *stmt,
                              struct schema_column *column, struct column_form *form)
@@ -251,8 +257,10 @@ static void parse_definition(struct sql_lexer *lexer, struct statement *stmt,
 
         /* These do not depend on the dialect, and the values of partitions need them. */
         column->is_normalized = kind == DECLARED_UUID || kind == DECLARED_SET;
-        if (declared_type_is_timestamp(column) && column->default_text != NULL)
+        if (declared_type_is_timestamp(column) && column->default_text != NULL) {
             memcpy(stmt->timestamp_column, column->name, sizeof stmt->timestamp_column);
+            stmt->has_early_timestamps |= !is_after_1970(column->default_text);
+        }
     }
     if (column->default_kind == DEFAULT_AUTO_INCREMENT && column->bits == 0 &&
         declared_type_of(column).kind != DECLARED_YEAR)

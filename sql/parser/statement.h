@@ -132,7 +132,8 @@ struct statement {
     void *no_effect_set;         /* the same, as a tree of <search.h>; owned */
     struct memory_charge charge; /* see statement_charge */
     char timestamp_column[NAME_BYTES]; /* the last TIMESTAMP that gets values, or "" */
-    uint32_t ignored_columns;          /* that those clauses have named */
+    bool has_early_timestamps;         /* some of those values may be from before 1970 */
+    uint32_t ignored_columns;          /* that the clauses of `no_effect` have named */
     /* CREATE TABLE and statements on indexes */
     char index[NAME_BYTES];
     uint32_t bloom_columns;    /* that properties have named */

@@ -468,3 +468,16 @@ def test_the_default_of_a_timestamp_needs_the_zone_of_the_cluster(db):
     ):
         with pytest.raises(pymysql.Error, match="would not be converted"):
             query(db, statement)
+
+
+def test_timestamp_default_in_a_zone_that_differed_long_ago(db):
+    create = (
+        "CREATE TABLE t (k INT, at TIMESTAMP DEFAULT '%s') "
+        "PROPERTIES ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = 'Asia/Tokyo')"
+    )
+    query(db, "SET time_zone = '+09:00'")
+    with pytest.raises(pymysql.Error, match="would not be converted"):
+        query(db, create % "1950-07-01")  # Japan had daylight saving time
+    query(db, create % "2024-07-01")
+    with pytest.raises(pymysql.Error, match="would not be converted"):
+        query(db, "ALTER TABLE t MODIFY at DATETIME")

@@ -86,7 +86,7 @@ static int record_offset(const struct op_call *call, const struct table *table,
 }
 
 /* A zone that cannot be read equals only itself. */
-static bool have_same_offsets(const char *first, const char *second)
+static bool have_same_offsets(const char *first, const char *second, int64_t since)
 {
     struct time_zone a = {0}, b = {0};
 
@@ -94,7 +94,7 @@ static bool have_same_offsets(const char *first, const char *second)
         return true;
     const bool are_same = time_zone_open_recorded(first, &a, NULL) == 0 &&
                           time_zone_open_recorded(second, &b, NULL) == 0 &&
-                          time_zone_same_offsets(&a, &b);
+                          time_zone_same_offsets(&a, &b, since);
     time_zone_close(&a);
     time_zone_close(&b);
     return are_same;
@@ -112,8 +112,11 @@ static int check_session_zone(const struct op_call *call, const struct table *ta
 {
     const struct table_zones zones = state_table_zones(op_state(call), table);
     const char *column = call->stmt.timestamp_column, *zone = table_zones_for_timestamps(&zones);
+    /* Many zones, such as Asia/Tokyo and +09:00, differ only before 1970. */
+    const int64_t since = call->stmt.has_early_timestamps ? INT64_MIN : 0;
 
-    if (column[0] == '\0' || call->time_zone[0] == '\0' || have_same_offsets(zone, call->time_zone))
+    if (column[0] == '\0' || call->time_zone[0] == '\0' ||
+        have_same_offsets(zone, call->time_zone, since))
         return 0;
     return tg_fail(
         msg, TG_UNSUPPORTED,
@@ -132,7 +135,7 @@ static bool has_timestamps(const struct table *table)
 /* A TIMESTAMP is stored as a local time, so in another zone it would be another instant. */
 static int check_cluster_zone(const struct state *state, const char *zone, struct tg_errmsg *msg)
 {
-    if (have_same_offsets(state->time_zone, zone))
+    if (have_same_offsets(state->time_zone, zone, INT64_MIN))
         return 0;
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
         if (!table->purged && has_timestamps(table) &&
@@ -162,7 +165,7 @@ static int check_table_zone(const struct op_call *call, const struct table *tabl
     const struct table_zones after = state_table_zones(op_state(call), &changed);
     if (after.table[0] == '\0' || !has_timestamps(table) ||
         strncmp(call->db, RESTORE_DB_PREFIX, strlen(RESTORE_DB_PREFIX)) == 0 ||
-        have_same_offsets(old, after.table))
+        have_same_offsets(old, after.table, INT64_MIN))
         return 0;
     return tg_fail(msg, TG_REFUSED,
                    "could not change the time zone of table %s from %s: %s would become other "
