@@ -94,6 +94,9 @@ def test_the_package_takes_each_library(cluster):
         assert result.response["LoadBytes"] < 150 * len(rows), i
     with pytest.raises(ValueError, match="index"):  # its times would be lost
         client.load("d.t0", pandas.set_index("t").rename_axis(None))
+    relation = duckdb.sql("SELECT range AS k FROM range(5000)")
+    relation.fetchone()
+    assert client.load("d.inspected", relation, create=True).rows == 5000
     scanned = client.scan("d.t0")
     assert duckdb.from_arrow(scanned).count("*").fetchall() == [(len(rows),)]
 

@@ -85,11 +85,12 @@ def test_function_that_does_not_start_again(proxy, client, t):
     pieces = [LARGE.slice(start, 40) for start in range(0, 400, 40)]
     same = iter(pieces)  # unlike a generator, it allows no weak reference
     results = iter([reader(LARGE), reader()])  # like a query over a stream
-    for function in lambda: same, lambda: next(results):
+    pages = iter([LARGE.slice(0, 190), LARGE.slice(190)])  # like a cursor that has more rows left
+    # If the socket's buffers take the whole first attempt, the client cannot know its outcome.
+    errors = tidegate.InputConsumedError, tidegate.OutcomeUnknownError
+    for function in lambda: same, lambda: next(results), lambda: next(pages):
         proxy.lose_request(LOAD)
-        with pytest.raises(
-            tidegate.InputConsumedError, match="build the stream again at each call"
-        ):
+        with pytest.raises(errors, match="build the stream again at each call"):
             client.load(t, function, overwrite=True)
     assert keys(client, t) == [1]
 

@@ -19,6 +19,7 @@ from .errors import InputConsumedError
 
 CHUNK_BYTES = 256 << 10  # malloc would map larger buffers afresh each time, which doubles the cost
 KEPT_BYTES_MAX = 64 << 20  # of the copy from which a stream or a transaction is repeated
+COMPARED_ROWS = 16  # that each call of a function must begin with
 
 
 class ArrowStream(Protocol):
@@ -58,16 +59,18 @@ class Input:
         self.total_rows: int | None = len(data) if isinstance(data, pa.Table) else None
         self._iterator: Iterator[Any] = iter(())  # that the function returned last
         self._rows_min = 0  # that an earlier attempt has read
+        self._first_rows: list[str] | None = None  # that the function returned, by column
         self._open(data)
 
     def _open(self, data: Data) -> None:
+        is_function = callable(data)
         if callable(data):
             data = data()
             if data is self._iterator:
                 raise _not_rebuilt("the iterator that a failed attempt has read")
             if isinstance(data, Iterator):
                 self._iterator = data
-        batches = _batches(data)
+        batches = self._checking_start(_batches(data)) if is_function else _batches(data)
         first = next(batches, None)
         if first is None:
             raise InputConsumedError(
@@ -79,6 +82,22 @@ class Input:
         self.is_exhausted = False
         self._kept: list[bytes] | None = []
         self._unread = self._encode(itertools.chain([first], batches))
+
+    def _checking_start(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        """Yields the batches of a function, unless they begin with other rows than at its first call.
+        Such a function may continue to read a cursor or a file that was opened outside it."""
+        for batch in batches:
+            if len(batch) == 0:
+                yield batch
+                continue
+            # As text, a NaN equals itself, and the user's buffers are not kept.
+            columns = batch.slice(0, COMPARED_ROWS).columns
+            first_rows = [column.to_string(window=COMPARED_ROWS) for column in columns]
+            if self._first_rows not in (None, first_rows):
+                raise _not_rebuilt("other first rows than before")
+            self._first_rows = first_rows
+            yield batch
+            yield from batches
 
     @property
     def can_repeat(self) -> bool:
@@ -154,13 +173,17 @@ class Input:
 def _not_rebuilt(result: str) -> InputConsumedError:
     return InputConsumedError(
         f"could not repeat the load, because the function returned {result}; it must build the "
-        "stream again at each call"
+        "stream again at each call, with the same rows in the same order"
     )
 
 
+def _is_instance(data: object, library: str, class_name: str) -> bool:
+    module = sys.modules.get(library)  # if the user has not imported it, it made no object
+    return module is not None and isinstance(data, getattr(module, class_name))
+
+
 def _is_dataframe(data: object, library: str) -> bool:
-    module = sys.modules.get(library)  # if the user has not imported it, it made no frame
-    return module is not None and isinstance(data, module.DataFrame)
+    return _is_instance(data, library, "DataFrame")
 
 
 def _is_frame(data: object) -> bool:
@@ -196,6 +219,8 @@ def _batches(data: Any) -> Iterator[pa.RecordBatch]:
     """Yields the record batches of the data. An empty one carries the schema of a frame or stream."""
     if isinstance(data, Iterator | pa.RecordBatchReader):
         _mark_started(data)
+    if _is_instance(data, "duckdb", "DuckDBPyRelation"):
+        data = data.project("*")  # after fetchone(), the relation itself lacks its first rows
     if isinstance(data, pa.RecordBatch):
         yield data
     elif _is_frame(data) or isinstance(data, Mapping):
