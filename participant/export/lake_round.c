@@ -627,10 +627,9 @@ static int begin(struct exporter *r)
         return err;
     if (r->latest.point.version < state->current.version)
         return tg_fail(r->msg, TG_CONFLICT,
-                       "\"%s\" has version %" PRIu64
-                       ", which table %s.%s has lost; export to a new "
-                       "location",
-                       state->location, state->current.version, round->db, round->table);
+                       "\"%s\" has version %" PRIu64 ", which table %s.%s has lost; %s",
+                       state->location, state->current.version, round->db, round->table,
+                       lake_advise_new_location(&state->current).text);
     const version_t end =
         round->until != NULL ? MAX(*round->until, state->current.version) : UINT64_MAX;
     if (end < r->latest.point.version && (err = pin(r, scan_of(end), &r->latest)) != 0)

@@ -85,6 +85,33 @@ static bool is_saved(const struct iceberg_state *state, partition_id origin)
     return false;
 }
 
+struct tg_errmsg lake_advise_new_location(const struct iceberg_contents *contents)
+{
+    const char *first = NULL, *last = NULL;
+    struct tg_errmsg advice = {.text = "export to a new location"};
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < contents->partition_count; i++) {
+        const char *name = contents->partitions[i].name;
+
+        if (!contents->partitions[i].kept)
+            continue;
+        first = count == 0 || strcmp(name, first) < 0 ? name : first;
+        last = count == 0 || strcmp(name, last) > 0 ? name : last;
+        count++;
+    }
+    if (count == 1)
+        snprintf(advice.text, sizeof advice.text,
+                 "export to a new location, which will lack partition %s and any dropped since",
+                 first);
+    else if (count > 1)
+        snprintf(advice.text, sizeof advice.text,
+                 "export to a new location, which will lack %u partitions from %s to %s and any "
+                 "dropped since",
+                 count, first, last);
+    return advice;
+}
+
 /* Sets p->kept for a partition that is gone. A drop has a step of its own unless the
  * user has skipped it, so the files are those of the version before it. */
 static int decide_kept(const struct lake_work *w, struct iceberg_partition *p)
@@ -93,11 +120,12 @@ static int decide_kept(const struct lake_work *w, struct iceberg_partition *p)
     const struct msg_read_point_reply *changes = step->changes;
 
     if (step->skips_changes)
-        return tg_fail(step->msg, TG_EXPIRED,
-                       "a partition was dropped, but the changes after version %" PRIu64
-                       " are no longer available, so it may lack its last rows; keep the exported "
-                       "files, and export to a new location",
-                       step->contents->version);
+        return tg_fail(
+            step->msg, TG_EXPIRED,
+            "a partition was dropped, but the changes after version %" PRIu64
+            " are no longer available, so it may lack its last rows; keep the exported "
+            "files, and export to a new location, which will lack all dropped partitions",
+            step->contents->version);
     if (w->has_drop && partition_by_id(&changes->partitions, p->id) == NULL)
         return tg_fail(step->msg, TG_STALE, "a dropped partition is no longer known");
     const struct partition *gone = find_dropped(changes, p->origin);
@@ -283,11 +311,10 @@ static int check_columns(struct lake_step *step, struct iceberg_partition *kept,
     if (cause == NULL)
         return 0;
     step->is_unexportable = true;
-    return tg_fail(
-        step->msg, TG_UNSUPPORTED,
-        "the change of column %s needs all files rewritten, but partition %s was "
-        "dropped; undo the change, or export to a new location, which will lack that partition",
-        cause, kept->name);
+    return tg_fail(step->msg, TG_UNSUPPORTED,
+                   "the change of column %s needs all files rewritten, but partition %s was "
+                   "dropped; undo the change, or %s",
+                   cause, kept->name, lake_advise_new_location(step->contents).text);
 }
 
 static int check_overlap(struct lake_step *step, const struct iceberg_partition *kept)

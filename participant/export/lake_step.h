@@ -30,6 +30,8 @@ int lake_step_run(struct lake_step *step);
 /* Instead merges small files, and for copy-on-write applies all delete files. Needs no `point` or `changes`.
  * There is a merge snapshot only if snapshot.removed has files. Errors are as above. */
 int lake_step_merge(struct lake_step *step, enum key_model model);
+/* For an error message: advises a new location, and says which kept partitions that would lack. */
+struct tg_errmsg lake_advise_new_location(const struct iceberg_contents *contents);
 /* Whether the version drops partitions for good, as opposed to rebucketing or restoring the table. */
 bool lake_version_drops(const struct msg_read_point_reply *changes,
                         const struct read_point_version *version);

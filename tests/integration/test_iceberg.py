@@ -394,6 +394,7 @@ def test_dropped_partitions_are_kept(shared):
     export.sql("STOP EXPORT @")
     export.sql("ALTER TABLE @ ADD COLUMN n INT DEFAULT '7'")
     export.start().wait_failing("column n needs all files rewritten")
+    assert "which will lack partition p0" in export.job()["Reason"]
     export.sql("ALTER TABLE @ DROP COLUMN n")
     export.sql("RESUME EXPORT @")
     table = export.wait()

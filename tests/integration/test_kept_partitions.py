@@ -103,6 +103,18 @@ def test_late_rows_of_a_keyed_table_are_bad_rows(shared):
     assert values(export.wait()) == [3, 6]
 
 
+def test_second_export_keeps_its_ranges_when_the_first_stops(shared):
+    export = Keeper(shared, "moved", f"(k INT, v INT) UNIQUE KEY(k) {PARTITIONED}")
+    keep = "PROPERTIES ('keep_dropped_partitions' = 'true')"
+    export.sql(f"CREATE EXPORT old ON @ TO '{export.folder}_old' {keep}")
+    export.start().insert([1])
+    export.sql("ALTER TABLE @ DROP PARTITION p0")
+    export.wait()
+    export.sql("STOP EXPORT old")
+    export.alter(file_rows=9)
+    export.refuses(f"ALTER TABLE @ ADD {RANGES[0]}", "a key twice")
+
+
 def test_automatic_partition_ends_at_a_kept_range(shared):
     middle = MONTHLY.replace("()", "(PARTITION p VALUES [('2026-01-10'), ('2026-01-20')))")
     export = Keeper(shared, "split", f"(k DATE NOT NULL, v INT) UNIQUE KEY(k) {middle}")

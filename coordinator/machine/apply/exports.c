@@ -79,8 +79,11 @@ const struct job *export_of(const struct state *state, const struct table *table
             msg, TG_NOT_FOUND,
             "table %s is not in the catalog: the owner '%s' of export %s lacks LOAD_PRIV on the "
             "table, or was dropped; grant it if that user may change the rows, or export to "
-            "another location as a user who has it",
-            table->name, untrusted->owner, untrusted->name);
+            "another location as a user who has it%s",
+            table->name, untrusted->owner, untrusted->name,
+            untrusted->lake.keep_dropped_partitions
+                ? "; that location will lack all dropped partitions"
+                : "");
     else if (found == NULL)
         tg_fail(msg, TG_NOT_FOUND, "table %s has not been exported; see SHOW EXPORT", table->name);
     return found;

@@ -307,9 +307,13 @@ void kept_start(struct state *state, const struct job *job, bool is_upgraded)
         record_close(kept_partitions_record, &table->kept); /* the location keeps no later drop */
     if (is_recorded || !job->lake.keep_dropped_partitions)
         return;
-    /* Several exports share one record. A location of a stopped export no longer counts. */
-    if (table->kept.location != 0 && export_keeper(state, table, job) != NULL)
+    /* The exports of a table share one record. Only a new job that is alone starts it again. */
+    const bool is_new_and_alone = job->generation == 1 && export_keeper(state, table, job) == NULL;
+
+    if (table->kept.location != 0 && !is_new_and_alone) {
+        table->kept.location = hash_location(job);
         return;
+    }
     const version_t after = is_upgraded ? 0 : export_held_version(table, job);
 
     record_close(kept_partitions_record, &table->kept);
