@@ -7,7 +7,8 @@
 
 /* Polls the export DB.NAME until its first round has ended or timeout_ms have passed. Returns 0 if
  * it has met no error, after a warning if the round is still running. Otherwise returns TG_REFUSED
- * or an error of client_sql. An export that has paused is stopped, so that its name is free again. */
+ * or an error of client_sql. An export whose error needs the user is stopped, so that its name is
+ * free again. */
 int export_wait_first_round(struct client *client, const char *db, const char *name,
                             uint64_t timeout_ms, struct tg_errmsg *msg);
 

@@ -62,6 +62,8 @@ static void set_state(struct state *state, struct job *job, enum job_state to, c
         t.job->failed &= to == JOB_PAUSED; /* and then keeps its own reason */
         if (t.job->state != to)
             set_state(state, t.job, to, "");
+        else if (to == JOB_RUNNING && state_has(state, FEATURE_EXPORT_REPAIR))
+            t.job->generation++; /* RESUME ends its wait for a retry or a check */
     }
     if (job->lake.is_database) /* the user may have corrected a table since the round began */
         job->lake.round.time_us = 0;

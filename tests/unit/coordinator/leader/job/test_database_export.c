@@ -160,6 +160,9 @@ static void test_a_retried_table_keeps_no_history(void **state)
     assert_null(task_of("u"));
     finish(task_of("t"));
     expect_set(ENTRY("t", 6));
+    sql("RESUME EXPORT e");
+    finish(task_of(""));
+    assert_non_null(task_of("u"));
 }
 
 static void test_it_pauses_when_all_tables_fail(void **state)
