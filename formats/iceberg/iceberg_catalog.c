@@ -9,97 +9,22 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "common/base/ascii.h"
 #include "common/base/checksum.h"
+#include "common/base/utf8.h"
+#include "formats/iceberg/iceberg_json.h"
 #include "formats/iceberg/iceberg_metadata.h"
 
 #define COMMIT_PROPERTY "tidegate.commit"
-#define REFS_PROPERTY   "tidegate.refs" /* tells the tag of a dropped savepoint from a foreign one */
+#define REFS_PROPERTY   "tidegate.refs" /* a participant of 0.3.0 compares it with the refs */
+/* Parameters of a column in Glue. The second has our comment, to tell it from a user's. */
+#define FIELD_PARAMETER   "iceberg.field.id"
+#define COMMENT_PARAMETER "tidegate.comment"
 
-#define EACH_ELEMENT(iter, array, value) \
-    for (json_iter_init(&(iter), array); json_iter_element(&(iter), &(value));)
-#define EACH_MEMBER(iter, object, name, value) \
-    for (json_iter_init(&(iter), object); json_iter_member(&(iter), &(name), &(value));)
-
-/* A REST catalog keeps every schema that it was ever given, and each new snapshot searches them. */
-enum { SCHEMAS_MAX = 10000 };
-
-typedef const struct json_value *json;
-
-static struct slice text_of(json object, const char *name)
-{
-    return json_value_text(json_value_get(object, name));
-}
-
-/* "" if it does not fit. */
-static const char *copy_text(struct slice text, char out[ICEBERG_NAME_BYTES])
-{
-    const size_t len = text.len < ICEBERG_NAME_BYTES ? text.len : 0;
-
-    snprintf(out, ICEBERG_NAME_BYTES, "%.*s", (int)len, len > 0 ? (const char *)text.data : "");
-    return out;
-}
-
-/* 0 if it is absent or negative. */
-static uint64_t number_of(json object, const char *name)
-{
-    char text[ICEBERG_NAME_BYTES];
-    uint64_t number;
-
-    return ascii_parse_uint(copy_text(text_of(object, name), text), 0, INT64_MAX, &number) ? number
-                                                                                           : 0;
-}
-
-/* The element of an array whose `key` equals the `like_key` of `like`, or NULL. */
-static json find(json array, const char *key, json like, const char *like_key)
-{
-    const struct slice wanted = text_of(like, like_key); /* which may search a huge object */
-    struct json_iter iter;
-    json element;
-
-    EACH_ELEMENT (iter, array, element)
-        if (slice_equal(text_of(element, key), wanted))
-            return element;
-    return NULL;
-}
-
-static json member(json object, struct slice name)
-{
-    struct json_iter iter;
-    struct slice other;
-    json value;
-
-    EACH_MEMBER (iter, object, other, value)
-        if (slice_equal(name, other))
-            return value;
-    return NULL;
-}
-
-/* The name of a file relative to our location, or "". */
-static const char *name_in_location(json ours, struct slice url, char name[ICEBERG_NAME_BYTES])
-{
-    const struct slice top = text_of(ours, "location");
-
-    if (url.len <= top.len || memcmp(url.data, top.data, top.len) != 0 || url.data[top.len] != '/')
-        return "";
-    return copy_text(slice_of(url.data + top.len + 1, url.len - top.len - 1), name);
-}
-
-static int check_order(json ours, uint64_t number, struct tg_errmsg *msg)
-{
-    if (number <= number_of(ours, "last-sequence-number"))
-        return 0;
-    return tg_fail(msg, TG_CONFLICT,
-                   "it has commit %" PRIu64 ", which the location lacks; " ICEBERG_CATALOG_RESET,
-                   number);
-}
-
-static json current_schema(json metadata)
-{
-    return find(json_value_get(metadata, "schemas"), "schema-id", metadata, "current-schema-id");
-}
+enum { GLUE_COMMENT_MAX = 255 }; /* see Column in Glue's API reference */
 
 /* ---- REST ---- */
 
@@ -134,7 +59,8 @@ static bool is_equal(json a, json b)
 struct update {
     json ours, theirs;
     struct buf *out;
-    struct buf added; /* our ids of the schemas that the request adds, as uint64_t */
+    struct buf added;              /* our ids of the schemas that the request adds, as uint64_t */
+    uint64_t updated_ms, sequence; /* of the catalog's table after the updates so far */
 };
 
 /* Returns the catalog's id for a schema of ours, and adds the schema if necessary. A catalog numbers schemas
@@ -167,8 +93,10 @@ static uint64_t map_schema(struct update *u, json schema)
 }
 
 /* Iceberg's library refuses a snapshot that is over a minute older than the table's last change, as that of an
- * old savepoint can be. Such a snapshot gets the time of that change. */
-static void add_snapshot(struct update *u, json snapshot, uint64_t *updated_ms)
+ * old savepoint can be. Such a snapshot gets the time of that change. Likewise, a snapshot
+ * gets the next sequence number if the catalog has used ours. Our manifests state the number of
+ * every file, so the rows stay the same. */
+static void add_snapshot(struct update *u, json snapshot)
 {
     const uint64_t schema =
         map_schema(u, find(json_value_get(u->ours, "schemas"), "schema-id", snapshot, "schema-id"));
@@ -176,13 +104,14 @@ static void add_snapshot(struct update *u, json snapshot, uint64_t *updated_ms)
     struct slice name;
     json value;
 
-    *updated_ms = MAX(*updated_ms, number_of(snapshot, "timestamp-ms"));
+    u->sequence = MAX(u->sequence + 1, number_of(snapshot, "sequence-number"));
+    u->updated_ms = MAX(u->updated_ms, number_of(snapshot, "timestamp-ms"));
     buf_printf(u->out,
                ",{\"action\":\"add-snapshot\",\"snapshot\":{\"schema-id\":%" PRIu64
-               ",\"timestamp-ms\":%" PRIu64,
-               schema, *updated_ms);
+               ",\"timestamp-ms\":%" PRIu64 ",\"sequence-number\":%" PRIu64,
+               schema, u->updated_ms, u->sequence);
     EACH_MEMBER (iter, snapshot, name, value)
-        if (!slice_equal_str(name, "schema-id") && !slice_equal_str(name, "timestamp-ms")) {
+        if (!ascii_list_has("schema-id timestamp-ms sequence-number", ' ', name)) {
             buf_printf(u->out, ",\"%.*s\":", (int)name.len, (const char *)name.data);
             json_value_print(value, u->out);
         }
@@ -241,10 +170,43 @@ static void print_requirements(json theirs, struct buf *out)
     }
 }
 
-static void print_updates(struct update *u, uint64_t their_number)
+/* Whether the catalog must be given a snapshot of ours. A snapshot that another program has expired
+ * is given again only if a ref names it. */
+static bool needs_snapshot(const struct update *u, json snapshot)
+{
+    /* A table that was only registered lacks the property. */
+    const uint64_t commit = number_of(json_value_get(u->theirs, "properties"), COMMIT_PROPERTY);
+    const uint64_t id = number_of(snapshot, "snapshot-id");
+    struct json_iter iter;
+    struct slice name;
+    json ref;
+
+    if (has_snapshot(u->theirs, snapshot, "manifest-list"))
+        return false;
+    EACH_MEMBER (iter, json_value_get(u->ours, "refs"), name, ref)
+        if (number_of(ref, "snapshot-id") == id)
+            return true;
+    return number_of(snapshot, "sequence-number") > commit;
+}
+
+static void print_ref(struct slice ref_name, json ref, struct buf *out)
+{
+    struct json_iter iter;
+    struct slice name;
+    json value;
+
+    buf_append_str(out, ",{\"action\":\"set-snapshot-ref\",\"ref-name\":");
+    json_append_string(out, ref_name);
+    EACH_MEMBER (iter, ref, name, value) {
+        buf_printf(out, ",\"%.*s\":", (int)name.len, (const char *)name.data);
+        json_value_print(value, out);
+    }
+    buf_append_u8(out, '}');
+}
+
+static void print_updates(struct update *u)
 {
     json refs = json_value_get(u->ours, "refs"), value;
-    uint64_t updated_ms = number_of(u->theirs, "last-updated-ms");
     struct json_iter iter;
     struct slice name;
 
@@ -263,78 +225,52 @@ static void print_updates(struct update *u, uint64_t their_number)
         }
     remove_snapshots(u, true);
     EACH_ELEMENT (iter, json_value_get(u->ours, "snapshots"), value)
-        if (number_of(value, "sequence-number") > their_number)
-            add_snapshot(u, value, &updated_ms);
+        if (needs_snapshot(u, value))
+            add_snapshot(u, value);
     const uint64_t schema = map_schema(u, current_schema(u->ours));
     buf_printf(u->out, ",{\"action\":\"set-current-schema\",\"schema-id\":%" PRIu64 "}", schema);
-    EACH_MEMBER (iter, refs, name, value) {
-        buf_append_str(u->out, ",{\"action\":\"set-snapshot-ref\",\"ref-name\":");
-        json_append_string(u->out, name);
-        buf_printf(u->out, ",\"type\":\"%s\",\"snapshot-id\":%" PRIu64 "}",
-                   slice_equal_str(name, "main") ? "branch" : "tag",
-                   number_of(value, "snapshot-id"));
-    }
+    EACH_MEMBER (iter, refs, name, value)
+        print_ref(name, value, u->out);
     remove_snapshots(u, false);
     buf_append_str(u->out, "]}");
 }
 
-static int foreign(const char *what, struct tg_errmsg *msg)
+/* Whether the catalog has our commit. It may lack old snapshots, and have other old schemas. */
+static bool is_current(json ours, json theirs)
 {
-    return tg_fail(msg, TG_CONFLICT, "another program has %s; undo that, or " ICEBERG_CATALOG_RESET,
-                   what);
+    json properties = json_value_get(theirs, "properties"), snapshot;
+    struct json_iter iter;
+
+    EACH_ELEMENT (iter, json_value_get(theirs, "snapshots"), snapshot)
+        if (!has_snapshot(ours, snapshot, "manifest-list"))
+            return false;
+    return number_of(properties, COMMIT_PROPERTY) == iceberg_last_sequence(ours) &&
+           slice_equal_str(text_of(properties, ICEBERG_GC_PROPERTY), "false") &&
+           sum_refs(ours) == sum_refs(theirs) &&
+           is_equal(json_value_get(current_schema(ours), "fields"),
+                    json_value_get(current_schema(theirs), "fields"));
 }
 
-/* A catalog at our commit may lack old snapshots, but must have nothing else that differs. */
-static int check_contents(json ours, json theirs, bool is_current, struct tg_errmsg *msg)
+uint64_t iceberg_last_sequence(json metadata)
 {
-    const uint64_t expected = is_current
-                                  ? sum_refs(ours)
-                                  : number_of(json_value_get(theirs, "properties"), REFS_PROPERTY);
-    char text[ICEBERG_NAME_BYTES];
-    struct iceberg_object list;
-    enum iceberg_kind kind;
-    struct json_iter iter;
-    json value;
-
-    if (json_value_count(json_value_get(theirs, "snapshots")) > ICEBERG_SNAPSHOTS_MAX ||
-        json_value_count(json_value_get(theirs, "refs")) > 2 * ICEBERG_TAGS_MAX)
-        return foreign("added snapshots or tags", msg);
-    if (json_value_count(json_value_get(theirs, "schemas")) > SCHEMAS_MAX)
-        return tg_fail(msg, TG_CONFLICT, "it has over %d schemas; " ICEBERG_CATALOG_RESET,
-                       SCHEMAS_MAX);
-    EACH_ELEMENT (iter, json_value_get(theirs, "snapshots"), value)
-        if (is_current ? !has_snapshot(ours, value, "manifest-list")
-                       : !iceberg_object_parse(
-                             name_in_location(ours, text_of(value, "manifest-list"), text), &list,
-                             &kind)) {
-            snprintf(text, sizeof text, "added snapshot %" PRIu64, number_of(value, "snapshot-id"));
-            return foreign(text, msg);
-        }
-    if (expected != 0 && expected != sum_refs(theirs))
-        return foreign("changed a branch or a tag", msg);
-    if (is_current && !is_equal(json_value_get(current_schema(ours), "fields"),
-                                json_value_get(current_schema(theirs), "fields")))
-        return foreign("changed the schema", msg);
-    return 0;
+    return number_of(metadata, "last-sequence-number");
 }
 
 int iceberg_rest_update(json ours, json theirs, struct buf *request, struct tg_errmsg *msg)
 {
-    /* A table that was only registered lacks our properties, and gets them now. */
-    const uint64_t updated = number_of(json_value_get(theirs, "properties"), COMMIT_PROPERTY);
-    const uint64_t number = updated != 0 ? updated : number_of(theirs, "last-sequence-number");
-    const bool is_current = number == number_of(ours, "last-sequence-number");
-    struct update u = {.ours = ours, .theirs = theirs, .out = request};
+    struct update u = {.ours = ours,
+                       .theirs = theirs,
+                       .out = request,
+                       .updated_ms = number_of(theirs, "last-updated-ms"),
+                       .sequence = iceberg_last_sequence(theirs)};
 
-    if (!slice_equal(text_of(ours, "table-uuid"), text_of(theirs, "table-uuid")))
+    if (number_of(theirs, "format-version") > number_of(ours, "format-version"))
         return tg_fail(msg, TG_CONFLICT,
-                       "it has another table of that name; set 'catalog.table', or if nobody needs "
-                       "that table, drop it without purging its files");
-    int err = check_contents(ours, theirs, is_current, msg);
-    if (err != 0 || (err = check_order(ours, number, msg)) != 0 || (is_current && updated != 0))
-        return err;
+                       "another program has raised its format version; " ICEBERG_CATALOG_RESET);
+    if (is_current(ours, theirs))
+        return 0;
     print_requirements(theirs, request);
-    print_updates(&u, number);
+    print_updates(&u);
     if (u.added.err != 0)
         request->err = u.added.err;
     buf_close(&u.added);
@@ -376,24 +312,6 @@ static void print_hive_type(json type, struct buf *out)
     buf_append_u8(out, '>');
 }
 
-static void print_columns(json ours, struct buf *scratch, struct buf *out)
-{
-    const char *separator = "";
-    struct json_iter iter;
-    json field;
-
-    EACH_ELEMENT (iter, json_value_get(current_schema(ours), "fields"), field) {
-        scratch->len = 0;
-        print_hive_type(json_value_get(field, "type"), scratch);
-        buf_printf(out, "%s{\"Name\":", separator);
-        json_append_string(out, text_of(field, "name"));
-        buf_append_str(out, ",\"Type\":");
-        json_append_string(out, buf_slice(scratch));
-        buf_append_u8(out, '}');
-        separator = ",";
-    }
-}
-
 /* An update replaces the whole entry, so what users have added must be sent again. */
 static void copy_members(json object, const char *names, bool are_wanted, struct buf *out)
 {
@@ -411,24 +329,96 @@ static void copy_members(json object, const char *names, bool are_wanted, struct
         }
 }
 
-int iceberg_glue_update(json ours, json theirs, const char *name, struct buf *request,
-                        struct tg_errmsg *msg)
+/* Returns the column of Glue's entry that has the field's name, or else its id, or NULL. */
+static json find_column(json columns, json field)
+{
+    const struct slice name = text_of(field, "name"), id = text_of(field, "id");
+    json column, renamed = NULL;
+    struct json_iter iter;
+
+    EACH_ELEMENT (iter, columns, column) {
+        const struct slice other = text_of(column, "Name"); /* Glue stores it in lower case */
+
+        if (other.len == name.len &&
+            strncasecmp((const char *)other.data, (const char *)name.data, name.len) == 0)
+            return column;
+        if (slice_equal(text_of(json_value_get(column, "Parameters"), FIELD_PARAMETER), id))
+            renamed = column;
+    }
+    return renamed;
+}
+
+/* Prints the comment and the parameters of a column. A user's description takes precedence over the
+ * field's comment, which is shortened to one line that Glue accepts. */
+static void print_description(json field, json column, struct buf *out)
+{
+    json parameters = json_value_get(column, "Parameters");
+    const struct slice doc = text_of(field, "doc"), described = text_of(column, "Comment");
+    const bool is_foreign =
+        described.len > 0 && !slice_equal(described, text_of(parameters, COMMENT_PARAMETER));
+    uint8_t line[GLUE_COMMENT_MAX];
+    const struct slice comment = {line, utf8_prefix_len(doc.data, doc.len, sizeof line)};
+
+    for (size_t i = 0; i < comment.len; i++)
+        line[i] = MAX(doc.data[i], ' ');
+    if (is_foreign || comment.len > 0) {
+        buf_append_str(out, ",\"Comment\":");
+        json_append_string(out, is_foreign ? described : comment);
+    }
+    buf_printf(out, ",\"Parameters\":{\"" FIELD_PARAMETER "\":\"%" PRIu64 "\"",
+               number_of(field, "id"));
+    if (comment.len > 0) {
+        buf_append_str(out, ",\"" COMMENT_PARAMETER "\":");
+        json_append_string(out, comment);
+    }
+    copy_members(parameters,
+                 FIELD_PARAMETER " " COMMENT_PARAMETER
+                                 " iceberg.field.current iceberg.field.optional",
+                 false, out);
+    buf_append_u8(out, '}');
+}
+
+static void print_columns(json ours, json their_columns, struct buf *scratch, struct buf *out)
+{
+    const char *separator = "";
+    struct json_iter iter;
+    json field;
+
+    EACH_ELEMENT (iter, json_value_get(current_schema(ours), "fields"), field) {
+        scratch->len = 0;
+        print_hive_type(json_value_get(field, "type"), scratch);
+        buf_printf(out, "%s{\"Name\":", separator);
+        json_append_string(out, text_of(field, "name"));
+        buf_append_str(out, ",\"Type\":");
+        json_append_string(out, buf_slice(scratch));
+        print_description(field, find_column(their_columns, field), out);
+        buf_append_u8(out, '}');
+        separator = ",";
+    }
+}
+
+bool iceberg_glue_metadata_name(const char *location, json theirs, char name[ICEBERG_NAME_BYTES])
+{
+    const struct slice url = text_of(json_value_get(theirs, "Parameters"), "metadata_location");
+    const struct slice found = slice_str(name_in_location(slice_str(location), url, name));
+
+    return text_of(theirs, "VersionId").len > 0 && has_prefix(found, "metadata/") &&
+           strchr(name, '/') == strrchr(name, '/') && strstr(name, ".metadata.json") != NULL;
+}
+
+void iceberg_glue_update(json ours, json theirs, const char *name, struct buf *request)
 {
     const struct slice location = text_of(ours, "location");
     json parameters = json_value_get(theirs, "Parameters");
+    json columns = json_value_get(json_value_get(theirs, "StorageDescriptor"), "Columns");
     char file[ICEBERG_NAME_BYTES];
-    const uint64_t number = number_of(ours, "last-sequence-number");
+    const uint64_t number = iceberg_last_sequence(ours);
     const uint64_t their_number = iceberg_metadata_number(
-        name_in_location(ours, text_of(parameters, "metadata_location"), file));
+        name_in_location(location, text_of(parameters, "metadata_location"), file));
     struct buf text = BUF_INIT;
 
-    if (theirs != NULL && (their_number == 0 || text_of(theirs, "VersionId").len == 0))
-        return tg_fail(msg, TG_CONFLICT,
-                       "it has another table of that name, or another program has written the "
-                       "table; set 'catalog.table', or drop it without purging its files, which "
-                       "loses what others have committed to it");
-    if (theirs != NULL && their_number >= number)
-        return check_order(ours, their_number, msg);
+    if (theirs != NULL && their_number == number)
+        return;
     if (theirs != NULL)
         buf_append_str(request, ",\"SkipArchive\":true");
     copy_members(theirs, "VersionId", true, request);
@@ -444,10 +434,9 @@ int iceberg_glue_update(json ours, json theirs, const char *name, struct buf *re
     buf_append_str(request, "},\"StorageDescriptor\":{\"Location\":");
     json_append_string(request, location);
     buf_append_str(request, ",\"Columns\":[");
-    print_columns(ours, &text, request);
+    print_columns(ours, columns, &text, request);
     buf_append_str(request, "]}}");
     if (text.err != 0)
         request->err = text.err;
     buf_close(&text);
-    return 0;
 }

@@ -12,8 +12,6 @@
 #include "formats/iceberg/iceberg_schema.h"
 #include "formats/iceberg/iceberg_stats.h"
 
-#define STATE_PROPERTY "tidegate.state"
-
 /* ---- Avro ---- */
 
 /* clang-format off */
@@ -395,7 +393,9 @@ static void print_refs(const struct iceberg_state *state, struct buf *out)
     for (uint32_t i = 0; i < state->tag_count; i++) {
         buf_append_u8(out, ',');
         json_append_cstr(out, state->tags[i].name);
-        buf_printf(out, ":{\"snapshot-id\":%" PRIu64 ",\"type\":\"tag\"}", state->tags[i].version);
+        buf_printf(out,
+                   ":{\"snapshot-id\":%" PRIu64 ",\"type\":\"tag\",\"max-ref-age-ms\":%" PRIu64 "}",
+                   state->tags[i].version, ICEBERG_SAVEPOINT_AGE_MS);
     }
     if (state->catalog_job != 0) /* see iceberg_catalog.c; no savepoint has a slash in its name */
         buf_printf(
@@ -424,7 +424,7 @@ void iceberg_write_metadata(const struct iceberg_state *state, struct buf *out)
                "\"last-partition-id\":999,\"default-sort-order-id\":0,"
                "\"sort-orders\":[{\"order-id\":0,\"fields\":[]}],"
                "\"properties\":{\"" ICEBERG_GC_PROPERTY "\":\"false\","
-               "\"" STATE_PROPERTY "\":\"%016" PRIx64 "\"},",
+               "\"" ICEBERG_STATE_PROPERTY "\":\"%016" PRIx64 "\"},",
                state->self.id);
     if (state->current.version != 0)
         print_refs(state, out);
@@ -466,7 +466,7 @@ int iceberg_read_properties(struct slice metadata, struct iceberg_properties *pr
     properties->commit = json_value_count(json_value_get(root, "metadata-log")) == 0
                              ? strtoull(number, NULL, 10)
                              : 0;
-    const struct slice id = property_of(doc, STATE_PROPERTY);
+    const struct slice id = property_of(doc, ICEBERG_STATE_PROPERTY);
     if (id.len == sizeof text - 1)
         memcpy(text, id.data, id.len);
     properties->gc_enabled = !slice_equal_str(property_of(doc, ICEBERG_GC_PROPERTY), "false");

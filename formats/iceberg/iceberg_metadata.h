@@ -31,6 +31,11 @@ void iceberg_write_metadata(const struct iceberg_state *state, struct buf *out);
 /* Our tables have this property set to "false", which makes Iceberg's procedures refuse to delete files.
  * They would take our private files for orphans, because no manifest names those. */
 #define ICEBERG_GC_PROPERTY "gc.enabled"
+/* The id of the commit's state, in hexadecimal. */
+#define ICEBERG_STATE_PROPERTY "tidegate.state"
+/* The "max-ref-age-ms" of a savepoint's tag, about 1,000 years. Other programs therefore do not
+ * expire the tag, and we can tell it from a foreign tag after the savepoint is dropped. */
+#define ICEBERG_SAVEPOINT_AGE_MS UINT64_C(31415926535897)
 
 /* The table properties that an export reads back. */
 struct iceberg_properties {

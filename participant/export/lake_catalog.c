@@ -3,10 +3,13 @@
  *
  * 1. A task deletes the garbage of commit N only after it has seen the catalog at N. No later commit needs it.
  * 2. Every update is conditional on what the task saw, so a late one cannot move the catalog backwards.
+ *    Between the load and the update, the task checks that its commit is the location's newest. A
+ *    catalog with a higher number therefore has a commit that the location has lost.
  * 3. A task from before the catalog was configured does not know rule 1. So a commit first records the job and
  *    generation that have the catalog, and earlier tasks stop when they read it.
  *
- * But for that commit, a task commits N + 1 only after it has seen the catalog at N. An outage or a crash leaves the
+ * But for that commit, and those that a foreign change needs (lake_foreign.h), a task commits
+ * N + 1 only after it has seen the catalog at N. An outage or a crash leaves the
  * catalog one commit behind, and the location does not grow meanwhile.
  *
  * A table job also changes the name of its entry. It removes the old entry, commits the new name in the state, and
@@ -17,12 +20,14 @@
 #include "common/base/percent.h"
 #include "common/s3/transfer.h"
 #include "formats/iceberg/iceberg_catalog.h"
-#include "formats/iceberg/iceberg_metadata.h"
+#include "formats/iceberg/iceberg_foreign.h"
+#include "participant/export/lake_foreign.h"
 
 enum {
     TABLE_BYTES_MAX = 2 * ICEBERG_METADATA_BYTES_MAX, /* of a response with a table */
     RESPONSE_BYTES_MAX = 1024 * 1024,                 /* of any other */
-    UPDATES_MAX = 4                                   /* a new table takes two */
+    EXTRA_COMMITS_MAX = 32, /* that changes in the catalog can cause in one round */
+    UPDATES_MAX = 4         /* a new table takes two */
 };
 
 struct lake_catalog {
@@ -35,6 +40,7 @@ struct lake_catalog {
     struct json_doc *response; /* NULL unless the last one was JSON */
     struct buf authorization;  /* the whole header */
     struct buf namespace_url;  /* empty until the configuration is known */
+    unsigned extra_commits;
 };
 
 struct lake_catalog *lake_catalog_open(const struct lake_catalog_options *options,
@@ -351,10 +357,102 @@ static int release_old_name(struct lake_catalog *c, const struct iceberg_state *
                : err;
 }
 
-/* Success is only what a load has shown, never the response to an update. */
-static int update_table(struct lake_catalog *c, const struct iceberg_state *state,
-                        const struct json_value *ours, bool may_write, struct tg_errmsg *msg)
+static int another_table(struct tg_errmsg *msg)
 {
+    return tg_fail(msg, TG_CONFLICT,
+                   "it has another table of that name; set 'catalog.table', or if nobody needs "
+                   "that table, drop it without purging its files");
+}
+
+/* Checks that the export may replace the catalog's table metadata. */
+static int check_table(struct lake_location *location, const struct json_value *theirs,
+                       struct tg_errmsg *msg)
+{
+    return iceberg_foreign_is_export(&location->state, theirs)
+               ? lake_foreign_check(location, theirs, ICEBERG_CATALOG_RESET, msg)
+               : another_table(msg);
+}
+
+/* Writes the request for a REST catalog, which itself keeps what other programs have added. */
+static int plan_rest(struct lake_catalog *c, struct lake_location *location,
+                     const struct json_value *theirs, struct tg_errmsg *msg)
+{
+    const struct iceberg_state *state = &location->state;
+    const uint64_t sequence = iceberg_last_sequence(theirs);
+    struct json_doc *ours = NULL;
+    struct buf text = BUF_INIT;
+
+    if (theirs == NULL) {
+        print_registration(c, state);
+        return 0;
+    }
+    int err = check_table(location, theirs, msg);
+    if (err != 0 || state->schema_count == 0) /* a new state has nothing to compare yet */
+        return err;
+    location->may_lead_catalog |= location->needs_commit;
+    iceberg_foreign_merge(state, theirs, &text);
+    err = text.err != 0 ? no_memory(msg) : json_doc_parse(text.data, text.len, NULL, &ours, msg);
+    if (err == 0)
+        err = iceberg_rest_update(json_doc_root(ours), theirs, &c->request, msg);
+    json_doc_close(ours);
+    buf_close(&text);
+    /* Commits without a snapshot skip the sequence numbers that others have used. A compaction
+     * would otherwise take our next delete files for old ones, and miss its conflict with them. */
+    const bool is_last_load = location->may_lead_catalog || c->request.len == 0;
+    const bool can_catch_up = sequence > state->self.number && state->current.version != 0 &&
+                              sequence - state->self.number + c->extra_commits <= EXTRA_COMMITS_MAX;
+    location->needs_commit |= is_last_load && can_catch_up;
+    return err;
+}
+
+/* If another program has committed through Glue, the entry names that program's metadata file.
+ * Checks that file, and lets the location's next commit inherit from it. */
+static int inherit_from_glue(struct lake_location *location, const struct json_value *entry,
+                             struct tg_errmsg *msg)
+{
+    char name[ICEBERG_NAME_BYTES];
+    struct json_doc *theirs = NULL;
+    struct buf text = BUF_INIT;
+
+    if (!iceberg_glue_metadata_name(location->state.location, entry, name))
+        return another_table(msg);
+    if (iceberg_metadata_number(name) != 0)
+        return 0;
+    int err = object_store_get(location->store, name, TABLE_BYTES_MAX, &text, msg);
+    if (err == 0 && (err = json_doc_parse(text.data, text.len, NULL, &theirs, msg)) == TG_SYNTAX)
+        err = tg_fail(
+            msg, TG_CONFLICT,
+            "another program has written \"%s\", which is not plain JSON; " ICEBERG_CATALOG_RESET,
+            name);
+    if (err == 0 && (err = check_table(location, json_doc_root(theirs), msg)) == 0)
+        err = lake_foreign_inherit(location, json_doc_root(theirs), msg);
+    json_doc_close(theirs);
+    buf_close(&text);
+    return err == TG_NOT_FOUND ? 0 : err;
+}
+
+/* Writes the request for Glue, unless the location needs another commit first. */
+static int plan_glue(struct lake_catalog *c, struct lake_location *location,
+                     const struct json_value *entry, struct tg_errmsg *msg)
+{
+    struct json_doc *ours = NULL;
+    int err = entry != NULL ? inherit_from_glue(location, entry, msg) : 0;
+
+    location->may_lead_catalog |= location->needs_commit;
+    if (err != 0 || location->may_lead_catalog)
+        return err;
+    err = json_doc_parse(location->metadata.data, location->metadata.len, NULL, &ours, msg);
+    if (err == 0)
+        iceberg_glue_update(json_doc_root(ours), entry, c->settings->table, &c->request);
+    json_doc_close(ours);
+    return err;
+}
+
+/* Success is only what a load has shown, never the response to an update. */
+static int update_table(struct lake_catalog *c, struct lake_location *location,
+                        struct tg_errmsg *msg)
+{
+    const struct iceberg_state *state = &location->state;
     const bool is_glue = c->settings->type == CATALOG_GLUE;
 
     for (unsigned updates = 0;; updates++) {
@@ -362,20 +460,18 @@ static int update_table(struct lake_catalog *c, const struct iceberg_state *stat
         int err = load_table(c, c->settings->table, &theirs, msg);
 
         if (err == 0 && c->options->database_location != NULL)
-            err = take_name(c, state, may_write, &theirs, msg);
+            err = take_name(c, state, !location->may_lead_catalog, &theirs, msg);
         buf_clear(&c->request);
-        if (err == 0 && is_glue)
-            err = iceberg_glue_update(ours, theirs, c->settings->table, &c->request, msg);
-        else if (err == 0 && theirs != NULL)
-            err = iceberg_rest_update(ours, theirs, &c->request, msg);
-        else if (err == 0)
-            print_registration(c, state);
+        if (err == 0)
+            err = (is_glue ? plan_glue : plan_rest)(c, location, theirs, msg);
         if (err == 0 && c->request.err != 0)
             err = no_memory(msg);
-        if (err != 0 || !may_write || (theirs != NULL && c->request.len == 0))
+        if (err != 0 || location->may_lead_catalog || (theirs != NULL && c->request.len == 0))
             return err;
         if (updates == UPDATES_MAX)
             return tg_fail(msg, TG_STALE, "it did not apply %d updates in a row", UPDATES_MAX);
+        if ((err = lake_location_check_newest(location, state->self.number, msg)) != 0)
+            return err;
         err = is_glue ? glue_call(c, theirs != NULL ? "UpdateTable" : "CreateTable", msg)
               : theirs != NULL
                   ? rest_table_call(c, "POST", "/tables/", c->settings->table, &c->request, msg)
@@ -417,29 +513,22 @@ int lake_catalog_follow(struct lake_catalog *c, struct lake_location *location,
                         struct tg_errmsg *msg)
 {
     const struct iceberg_state *state = &location->state;
-    uint64_t next = lake_next_number(location);
-    struct buf text = BUF_INIT;
-    struct json_doc *ours = NULL;
 
     if (compare_claim(c, state) < 0)
         return tg_fail(msg, TG_STALE,
                        "\"%s\" was claimed by a later export, or a later definition of this one; "
                        "if that lasts, create the export again",
                        state->location);
-    if (c->settings->type == CATALOG_NONE)
-        return 0;
-    location->may_lead_catalog = !has_claimed(c, state);
-    iceberg_write_metadata(state, &text);
-    int err =
-        text.err != 0 ? no_memory(msg) : json_doc_parse(text.data, text.len, NULL, &ours, msg);
-    buf_close(&text);
-    if (err == 0 && (err = release_old_name(c, state, msg)) == 0)
-        err = update_table(c, state, json_doc_root(ours), !location->may_lead_catalog, msg);
-    json_doc_close(ours);
-    /* The catalog is ahead of a task that another has overtaken. */
-    if (err == TG_CONFLICT && lake_location_read_metadata(location, &next, &text, NULL) == 0)
-        err = tg_fail(msg, TG_STALE, "another task is writing to \"%s\"", state->location);
-    buf_close(&text);
+    int err = lake_foreign_review_location(location, msg);
+    location->may_lead_catalog = location->needs_commit;
+    if (err != 0 || c->settings->type == CATALOG_NONE)
+        return err;
+    location->may_lead_catalog |= !has_claimed(c, state);
+    err = release_old_name(c, state, msg);
+    if (err == 0)
+        err = update_table(c, location, msg);
+    if (err == 0 && location->needs_commit && c->extra_commits++ == EXTRA_COMMITS_MAX)
+        err = tg_fail(msg, TG_STALE, "another program keeps changing it");
     if (err != 0)
         return tg_wrap(msg, err, "could not update table %s.%s in the catalog", c->settings->space,
                        c->settings->table);

@@ -41,9 +41,10 @@ int lake_catalog_withdraw(const struct lake_catalog_options *options,
 /* Records in the state of the next commit that this task's catalog follows the location. Returns whether that
  * is a change. */
 bool lake_catalog_claim(const struct lake_catalog *catalog, struct iceberg_state *state);
-/* Brings the catalog to the location's state, which must be as it was loaded or committed. Until the claim is
- * committed, it only checks that the catalog is usable, and sets `may_lead_catalog`. After an error, neither
- * commit nor delete garbage. */
+/* Reviews what other programs have committed, and brings the catalog, if any, to the location's
+ * state, which must be as it was loaded or committed. If the claim or a foreign change needs a
+ * commit first, this only checks that the catalog is usable, and sets `may_lead_catalog`. After an
+ * error, neither commit nor delete garbage. */
 int lake_catalog_follow(struct lake_catalog *catalog, struct lake_location *location,
                         struct tg_errmsg *msg);
 

@@ -17,6 +17,7 @@
 #include "common/base/endian.h"
 #include "common/base/failpoint.h"
 #include "common/base/random.h"
+#include "formats/iceberg/iceberg_foreign.h"
 #include "formats/iceberg/iceberg_metadata.h"
 
 #define SWEPT "metadata/tidegate-swept.text" /* the last number whose garbage was deleted */
@@ -56,6 +57,7 @@ void lake_location_close(struct lake_location *l)
 {
     (void)delete_all(l, &l->uncommitted, NULL);
     buf_close(&l->uncommitted);
+    buf_close(&l->metadata);
     buf_close(&l->needed);
     buf_close(&l->listed);
     buf_close(&l->damaged);
@@ -85,7 +87,7 @@ int lake_location_read_hint(struct lake_location *l, uint64_t *number, struct tg
 
 struct search {
     uint64_t newest;
-    bool has_foreign;
+    bool has_foreign;  /* a commit that we cannot read, such as v2.gz.metadata.json */
     bool has_numbered; /* such as 00001-UUID.metadata.json, which a catalog writes beside ours */
 };
 
@@ -97,7 +99,7 @@ static int note_metadata(void *data, const char *name)
     search->newest = MAX(search->newest, number);
     if (number == 0 && strstr(name, ".metadata.json") != NULL) {
         search->has_numbered = true;
-        search->has_foreign |= strspn(name + strlen("metadata/"), "0123456789") == 0;
+        search->has_foreign |= name[strlen("metadata/")] == 'v';
     }
     return 0;
 }
@@ -235,19 +237,36 @@ static int lacks_metadata(const struct lake_location *l, uint64_t number, struct
     return unreadable(l, name, msg);
 }
 
+/* Sets the number of the state whose id is given. */
+static int note_state(void *data, const char *name)
+{
+    struct iceberg_object *wanted = data, object;
+    enum iceberg_kind kind;
+
+    if (iceberg_object_parse(name, &object, &kind) && object.id == wanted->id &&
+        object.number < wanted->number)
+        *wanted = object;
+    return 0;
+}
+
 static int read_commit(struct lake_location *l, uint64_t number, struct tg_errmsg *msg)
 {
     struct iceberg_properties properties = {0};
-    struct buf json = BUF_INIT;
-    const int err = get_metadata(l, number, &json, &properties, msg);
+    int err = get_metadata(l, number, &l->metadata, &properties, msg);
+    struct iceberg_object state = {number, properties.state_id};
 
-    buf_close(&json);
     l->gc_enabled = properties.gc_enabled;
+    l->first_foreign = 0;
     if (err != 0)
         return err == TG_NOT_FOUND ? lacks_metadata(l, number, msg) : err;
-    if (properties.commit != number)
-        return foreign(l, msg);
-    return lake_location_read_state(l, (struct iceberg_object){number, properties.state_id}, msg);
+    /* A program that commits to the table copies the id of our last state. */
+    if (properties.commit != number) {
+        err = object_store_list(l->store, "metadata/", note_state, &state, msg);
+        l->first_foreign = MIN(state.number + 1, number);
+    }
+    if (err == 0 && (err = lake_location_read_state(l, state, msg)) == 0)
+        l->state.self.number = number;
+    return err;
 }
 
 int lake_location_check_owner(const struct lake_location *l, const char *cluster, table_id table,
@@ -410,6 +429,23 @@ static int check_mounted(struct lake_location *l, uint64_t previous, struct tg_e
     return err != 0 || newest >= previous ? err : lacks_metadata(l, previous, msg);
 }
 
+/* Replaces l->metadata with that of the state. Damaged metadata has nothing to inherit. */
+static void write_metadata(struct lake_location *l)
+{
+    struct json_doc *previous = NULL;
+    const int err = l->metadata.len > 0
+                        ? json_doc_parse(l->metadata.data, l->metadata.len, NULL, &previous, NULL)
+                        : TG_NOT_FOUND;
+
+    buf_clear(&l->metadata);
+    iceberg_foreign_merge(&l->state, err == 0 ? json_doc_root(previous) : NULL, &l->metadata);
+    if (err == TG_NOMEM)
+        l->metadata.err = err;
+    json_doc_close(previous);
+    l->first_foreign = 0;
+    l->needs_commit = false;
+}
+
 int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *msg)
 {
     const struct iceberg_object self = lake_location_name(l);
@@ -422,9 +458,8 @@ int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *m
     l->used_percent = iceberg_used_percent(&l->state, bytes.len);
     if (err != TG_TOO_LARGE)
         err = add_state(l, &bytes, msg);
-    buf_clear(&bytes);
-    iceberg_write_metadata(&l->state, &bytes);
-    if (err == TG_TOO_LARGE || bytes.len > ICEBERG_METADATA_BYTES_MAX)
+    write_metadata(l);
+    if (err == TG_TOO_LARGE || l->metadata.len > ICEBERG_METADATA_BYTES_MAX)
         err = tg_fail(msg, TG_TOO_LARGE,
                       "the Iceberg table at \"%s\" would have too many files or snapshots; raise "
                       "file_rows, or give up old snapshots: lower keep_seconds, or drop savepoints",
@@ -432,7 +467,8 @@ int lake_location_commit(struct lake_location *l, bool *won, struct tg_errmsg *m
     if (err == 0)
         err = object_store_flush(l->store, msg);
     if (err == 0 && (err = check_mounted(l, self.number - 1, msg)) == 0)
-        err = bytes.err != 0 ? no_memory(msg) : create_metadata(l, buf_slice(&bytes), msg);
+        err = l->metadata.err != 0 ? no_memory(msg)
+                                   : create_metadata(l, buf_slice(&l->metadata), msg);
     buf_close(&bytes);
     if (err == 0)
         err = find_newest(l, self.number, &newest, msg);
@@ -514,13 +550,13 @@ static int sweep_folder(struct lake_location *l, struct sweep *s, const char *fo
 
 /* Deletes the garbage, and records which of the objects of l->needed the location has. Rounds
  * seldom read what they wrote, so the job would otherwise extend a table that nobody can read. */
-static int sweep(struct lake_location *l, struct tg_errmsg *msg)
+static int sweep(struct lake_location *l, bool may_delete, struct tg_errmsg *msg)
 {
     const size_t bytes = l->needed.len / sizeof(struct iceberg_object) * sizeof(uint16_t);
     struct sweep s = {.state = &l->state,
                       .live = buf_slice(&l->needed),
                       .listed = (void *)buf_extend(&l->listed, bytes),
-                      .may_delete = !l->may_lead_catalog};
+                      .may_delete = may_delete};
 
     if (s.listed == NULL)
         return no_memory(msg);
@@ -545,8 +581,8 @@ int lake_location_tidy(struct lake_location *l, bool thorough, struct tg_errmsg 
     buf_clear(&l->listed);
     if (iceberg_index_objects(&l->state, &l->needed) != 0)
         return no_memory(msg);
-    if (l->may_lead_catalog)
-        return sweep(l, msg);
+    if (l->may_lead_catalog || l->first_foreign != 0)
+        return sweep(l, false, msg);
     int err = lake_location_read_hint(l, &hint, msg);
     l->owes_sweep = true;
     /* If the later commits were lost, ours may repeat a number, and lack files that they need. */
@@ -562,9 +598,16 @@ int lake_location_tidy(struct lake_location *l, bool thorough, struct tg_errmsg 
     const bool is_recent = swept != 0 && swept <= number && number - swept < SWEEP_COMMITS;
 
     l->owes_sweep = is_recent && !is_cheap && !thorough;
-    if (err == 0 && !l->owes_sweep && (err = sweep(l, msg)) == 0 && swept != number)
+    if (err == 0 && !l->owes_sweep && (err = sweep(l, true, msg)) == 0 && swept != number)
         err = put_number(l, SWEPT, msg);
     return err;
+}
+
+int lake_location_list(struct lake_location *l, struct tg_errmsg *msg)
+{
+    buf_clear(&l->listed);
+    return iceberg_index_objects(&l->state, &l->needed) != 0 ? no_memory(msg)
+                                                             : sweep(l, false, msg);
 }
 
 int lake_location_request_sweep(struct lake_location *l, struct tg_errmsg *msg)

@@ -26,6 +26,13 @@ struct lake_location {
     bool hides_state;  /* the cluster has FEATURE_EXPORT_REPAIR */
     bool copies_state; /* the state is written under both of its names */
 
+    /* The next commit inherits from this JSON what other programs have added; see lake_foreign.h. */
+    struct buf metadata;
+    /* If not 0, other programs have written the metadata files from this number to the newest. The
+     * state is that of our last commit, but `self` has the newest number. */
+    uint64_t first_foreign;
+    bool needs_commit; /* a foreign change needs a commit before the next version is exported */
+
     /* What the last tidying found. `listed` is empty unless that has swept. */
     struct buf needed;  /* see iceberg_index_objects */
     struct buf listed;  /* for each of those objects, a uint16_t with a bit for each kind of file */
@@ -96,6 +103,8 @@ int lake_location_commit(struct lake_location *location, bool *won, struct tg_er
 /* Writes the hint, and sweeps: lists all files, and deletes the garbage. Without `thorough`, the
  * sweep may be left for a later call. The state must be as it was loaded or committed. */
 int lake_location_tidy(struct lake_location *location, bool thorough, struct tg_errmsg *msg);
+/* Sweeps without deleting or writing anything, for lake_location_lacks. */
+int lake_location_list(struct lake_location *location, struct tg_errmsg *msg);
 /* Makes the next tidying sweep, also if another task does it. */
 int lake_location_request_sweep(struct lake_location *location, struct tg_errmsg *msg);
 /* Whether the state had the object at the last sweep, which found no intact file of that kind for

@@ -155,7 +155,7 @@ static int restart(struct lake_location *l, const struct lake_round *round, cons
     l->is_restarted = true;
     log_warn("export", "the state is lost; writing all files again table=%s.%s commit=%" PRIu64,
              round->db, round->table, t->last);
-    return inherit_identity(l, t->newest, msg);
+    return t->newest != 0 ? inherit_identity(l, t->newest, msg) : 0;
 }
 
 int lake_recover_load(struct lake_location *l, const struct lake_round *round,

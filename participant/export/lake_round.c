@@ -520,6 +520,7 @@ static int prepare(struct exporter *r, bool *changed)
     const uint32_t before = state->snapshot_count;
     int err = repair(r, changed);
 
+    *changed |= r->location.needs_commit;
     if (err != 0 || (!*changed && (err = add_next_snapshot(r)) != 0))
         return err;
     const uint64_t now_us = clock_wall_us(clock_system());
@@ -536,7 +537,6 @@ static int prepare(struct exporter *r, bool *changed)
         }
     }
     *changed |= lake_catalog_claim(r->catalog, state);
-    *changed |= r->location.gc_enabled;
     *changed |= set_tags(r);
     *changed |= release_saved(r);
     *changed |= iceberg_expire(state, now_us, keep_us(r));
@@ -648,8 +648,7 @@ static int begin(struct exporter *r)
         state->location = tg_must_strdup(object_store_url(location->store));
         if (state->uuid[0] == '\0')
             uuid_generate(random_system(), state->uuid);
-        if (!location->is_restarted)
-            err = lake_catalog_follow(r->catalog, location, r->msg);
+        err = lake_catalog_follow(r->catalog, location, r->msg);
     }
     return err != 0 ? err : check_ttl(r, &r->latest.point);
 }

@@ -2,6 +2,7 @@
 /* Fuzzes what an export reads from its location: a state, a metadata file and a name; and from a catalog. */
 #include "common/base/check.h"
 #include "formats/iceberg/iceberg_catalog.h"
+#include "formats/iceberg/iceberg_foreign.h"
 #include "formats/iceberg/iceberg_metadata.h"
 #include "formats/iceberg/iceberg_stats.h"
 
@@ -36,6 +37,29 @@ static void use_state(struct iceberg_state *state, const char *name)
     buf_close(&out);
 }
 
+/* Whatever is inherited, the metadata must be valid JSON. */
+static void use_foreign_metadata(const struct json_value *theirs)
+{
+    struct iceberg_schema schema = {0};
+    struct iceberg_state state = {.location = (char[]){"l"},
+                                  .schemas = &schema,
+                                  .schema_count = 1,
+                                  .snapshots = &(struct iceberg_snapshot){.id = 1},
+                                  .snapshot_count = 1,
+                                  .current.version = 1};
+    struct json_doc *merged = NULL;
+    struct buf out = BUF_INIT;
+
+    buf_append_str(&schema.fields, "[{\"id\":1,\"name\":\"a\",\"type\":\"int\"}]");
+    iceberg_foreign_check(&state, theirs, "", NULL);
+    iceberg_foreign_reserve_ids(&state, theirs);
+    iceberg_foreign_merge(&state, theirs, &out);
+    TG_CHECK(json_doc_parse(out.data, out.len, NULL, &merged, NULL) == 0);
+    json_doc_close(merged);
+    buf_close(&schema.fields);
+    buf_close(&out);
+}
+
 static void use_catalog_table(const uint8_t *data, size_t size)
 {
     static const char commit[] =
@@ -50,7 +74,8 @@ static void use_catalog_table(const uint8_t *data, size_t size)
     TG_CHECK(json_doc_parse(commit, sizeof commit - 1, NULL, &ours, NULL) == 0);
     if (json_doc_parse(data, size, NULL, &theirs, NULL) == 0) {
         iceberg_rest_update(json_doc_root(ours), json_doc_root(theirs), &request, NULL);
-        iceberg_glue_update(json_doc_root(ours), json_doc_root(theirs), "t", &request, NULL);
+        iceberg_glue_update(json_doc_root(ours), json_doc_root(theirs), "t", &request);
+        use_foreign_metadata(json_doc_root(theirs));
     }
     json_doc_close(ours);
     json_doc_close(theirs);

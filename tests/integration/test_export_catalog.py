@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """An external catalog follows an export, also through faults. tests/lake has the real servers."""
 
+import contextlib
 import copy
 import json
+import re
+import shutil
 import threading
 from pathlib import Path
 from urllib.parse import parse_qsl
@@ -10,7 +13,7 @@ from urllib.parse import parse_qsl
 import pytest
 
 import tide
-from export_history import DatabaseExport, Export, read_folder
+from export_history import PARTITIONED, DatabaseExport, Export, read_folder
 from iceberg_table import Table, canonical
 from object_server import SECRET, ObjectServer
 from test_iceberg import is_commit, start
@@ -75,9 +78,11 @@ class Catalog(ObjectServer):
                 case "set-current-schema":
                     t["current-schema-id"] = u["schema-id"]
                 case "add-snapshot":
+                    assert u["snapshot"]["sequence-number"] > t["last-sequence-number"]
+                    t["last-sequence-number"] = u["snapshot"]["sequence-number"]
                     t["snapshots"].append(u["snapshot"])
                 case "set-snapshot-ref":
-                    t["refs"][u["ref-name"]] = {key: u[key] for key in ("snapshot-id", "type")}
+                    t["refs"][u["ref-name"]] = {k: u[k] for k in u.keys() - {"action", "ref-name"}}
                 case "remove-snapshot-ref":
                     del t["refs"][u["ref-name"]]
                 case _:
@@ -270,35 +275,272 @@ def test_late_requests_fail(shared, catalog):
     assert not any(map(catalog.commit, catalog.updates.copy()))
 
 
+def add_snapshot(metadata, snapshot_id, operation):
+    """Changes `metadata` as a commit by another program would, but writes no manifests."""
+    metadata["last-sequence-number"] += 1
+    snapshot = {
+        "snapshot-id": snapshot_id,
+        "parent-snapshot-id": metadata["current-snapshot-id"],
+        "sequence-number": metadata["last-sequence-number"],
+        "manifest-list": f"{metadata['location']}/metadata/snap-{snapshot_id}-1-a.avro",
+        "summary": {"operation": operation},
+    }
+    metadata["snapshots"].append(snapshot)
+    set_main(metadata, snapshot_id)
+
+
+def set_main(metadata, snapshot_id):
+    metadata["current-snapshot-id"] = metadata["refs"]["main"]["snapshot-id"] = snapshot_id
+    metadata["snapshot-log"].append({"snapshot-id": snapshot_id})
+
+
+def current_fields(metadata):
+    [schema] = (s for s in metadata["schemas"] if s["schema-id"] == metadata["current-schema-id"])
+    return schema["fields"]
+
+
+def add_schema(metadata):
+    """Returns the fields of a new current schema, for the caller to change."""
+    fields = copy.deepcopy(current_fields(metadata))
+    metadata["current-schema-id"] = max(s["schema-id"] for s in metadata["schemas"]) + 1
+    metadata["schemas"].append({"schema-id": metadata["current-schema-id"], "fields": fields})
+    return fields
+
+
+class OtherProgram:
+    """Reads and commits through a REST catalog, or without one as a Hadoop catalog does."""
+
+    def __init__(self, export, catalog):
+        self.export, self.catalog, self.written = export, catalog, []
+
+    def load(self):
+        return copy.deepcopy(
+            self.catalog.table if self.catalog else Table(self.export.objects()).metadata
+        )
+
+    @contextlib.contextmanager
+    def commit(self):
+        yield (metadata := self.load())
+        if self.catalog:
+            self.catalog.table = metadata
+            return
+        folder, number = self.export.folder / "metadata", Table(self.export.objects()).number + 1
+        metadata["metadata-log"].append({"metadata-file": f"v{number - 1}.metadata.json"})
+        (folder / "new.json").write_text(json.dumps(metadata))
+        self.written.append((folder / "new.json").rename(folder / f"v{number}.metadata.json"))
+        (folder / f".v{number}.metadata.json.crc").touch()
+        (folder / "version-hint.text").write_text(str(number))
+
+    def wait(self, version):
+        """Returns the table once the export has made `version` current, and checks the rows."""
+
+        def is_exported():
+            job, metadata = self.export.job(), self.load()
+            assert job["State"] == "RUNNING", job["Reason"]
+            hint = (self.export.folder / "metadata/version-hint.text").read_text()
+            is_reported = (int(job["Version"]), int(job["MetadataNumber"])) == (version, int(hint))
+            return is_reported and metadata["current-snapshot-id"] == version and metadata
+
+        metadata = wait_until(f"version {version} is current", is_exported)
+        table = Table(
+            self.export.objects() | {"metadata/v9999.metadata.json": json.dumps(metadata)}
+        )
+        for snapshot in table.by_id:
+            assert table.read(snapshot) == canonical(self.export.scan(snapshot))
+        return table
+
+    def wait_idle_round(self, version):
+        self.export.alter()
+        return self.wait(version)
+
+
+@pytest.fixture(params=["location", "rest"])
+def other(request, shared, catalog):
+    """Another program, with an export at version 1 that keeps its old snapshots."""
+    name = re.sub(r"\W", "_", request.node.name)[-50:]
+    if request.param == "rest":
+        export = catalog.export(shared, name)
+    else:
+        export, catalog = Export(shared, name, DEFINITION), None
+        export.insert([1, 2])
+    export.properties["keep_seconds"] = 3600
+    export.start().wait()
+    yield OtherProgram(export, catalog)
+    export.sql("STOP EXPORT @")
+
+
 @pytest.mark.long
-def test_foreign_tag_during_a_commit_keeps_its_files(shared, catalog):
+def test_comments_and_properties_are_kept(other):
+    export = other.export
+    export.sql("ALTER TABLE @ ADD COLUMN s ARRAY<STRUCT<a: INT>> COMMENT 'old'")
+    other.wait(2)
+    with other.commit() as metadata:
+        metadata["properties"] |= {"huge": "x" * 2**18, "comment": "Stock", "gc.enabled": "true"}
+    with other.commit() as metadata:
+        _, v, s = add_schema(metadata)
+        v["doc"], s["type"]["element"]["fields"][0]["doc"] = "units", "nested"
+    export.sql("ALTER TABLE @ RENAME COLUMN v w")
+    other.wait(3)
+    export.sql("STOP EXPORT @")
+    export.sql("ALTER TABLE @ MODIFY COLUMN s COMMENT 'new'")
+    export.sql("ALTER TABLE @ MODIFY COLUMN w LARGEINT")  # which gets another id
+    found = other.wait(int(export.start().job()["LatestVersion"])).metadata
+    _, w, s = current_fields(found)
+    assert (w["name"], w["type"], w["doc"]) == ("w", "string", "units")
+    assert (s["doc"], s["type"]["element"]["fields"][0]["doc"]) == ("new", "nested")
+    assert found["properties"].items() >= {("comment", "Stock"), ("gc.enabled", "false")}
+    assert ("huge" in found["properties"]) == bool(other.catalog)
+    used = {schema["schema-id"]: schema for schema in metadata["schemas"]}
+    assert all(used.get(schema["schema-id"], schema) == schema for schema in found["schemas"])
+
+
+@pytest.mark.long
+def test_foreign_refs_end_with_their_snapshot(other):
+    export = other.export
+    export.sql("CREATE SAVEPOINT ours ON @")
+    export.wait()
+    with other.commit() as metadata:
+        add_snapshot(metadata, 77, "replace")
+        add_snapshot(metadata, 78, "replace")
+        metadata["refs"]["theirs"] = {"snapshot-id": 78, "type": "tag"}
+        metadata["refs"]["audit"] = {"snapshot-id": 1, "type": "branch", "max-ref-age-ms": 9}
+    export.sql("DROP SAVEPOINT ours ON @")
+    export.insert([1], 5)
+    table = other.wait(2)
+    assert table.tags == {"theirs": 1}
+    assert table.metadata["refs"]["audit"] == metadata["refs"]["audit"]
+    assert table.by_id[2]["sequence-number"] == table.manifests(2)[0]["sequence_number"]
+    export.alter(keep_seconds=0)
+    wait_until("snapshot 1 expires", lambda: len(other.load()["snapshots"]) == 1)
+    assert not other.load()["refs"].keys() & {"theirs", "audit"}
+
+
+@pytest.mark.long
+def test_idle_round_undoes_other_changes(other):
+    other.export.insert([1], 5)
+    fields = current_fields(other.wait(2).metadata)
+    with other.commit() as metadata:
+        set_main(metadata, 1)
+        add_schema(metadata).pop()
+    assert current_fields(other.wait_idle_round(2).metadata) == fields
+    with other.commit() as metadata:  # an expiry hides the delete
+        add_snapshot(metadata, 77, "delete")
+        add_snapshot(metadata, 78, "replace")
+        del metadata["snapshots"][:-1]
+    other.wait_idle_round(2)
+
+
+@pytest.mark.parametrize("remedy", ["rollback", pytest.param("reset", marks=pytest.mark.long)])
+def test_foreign_rows_pause(other, remedy):
+    export = other.export
+    for snapshot in (77, "delete"), (78, "replace"):
+        with other.commit() as metadata:
+            add_snapshot(metadata, *snapshot)
+    files = export.objects()
+    export.alter()
+    export.wait_paused("changed rows in snapshot 77")
+    assert (export.objects(), other.load()) == (files, metadata)
+    if remedy == "rollback":
+        with other.commit() as metadata:
+            set_main(metadata, 1)
+    elif other.catalog:
+        other.catalog.table = None
+    else:
+        assert f"delete metadata/{other.written[0].name} and" in export.job()["Reason"]
+        for path in other.written:
+            path.unlink()
+    export.insert([3])
+    export.sql("RESUME EXPORT @")
+    wait_until("the table exists", other.load)
+    other.wait(2)
+
+
+@pytest.mark.long
+def test_compaction_stays_until_our_files_are_repaired(shared, catalog):
+    export = catalog.export(shared, "expired").start()
+    catalog.check(export)
+    add_snapshot(catalog.table, 77, "replace")
+    lost = catalog.table["snapshots"].pop(0)["manifest-list"]
+    for path in export.folder.glob("data/*"):
+        path.unlink()
+    catalog.updates.clear()
+    OtherProgram(export, catalog).wait_idle_round(1)
+    assert lost not in str(catalog.updates)
+
+
+@pytest.mark.long
+def test_compaction_with_the_only_copy_pauses(shared):
+    export = Export(
+        shared, "only_copy", f"{DEFINITION} {PARTITIONED}", keep_dropped_partitions="true"
+    )
+    export.insert([1])
+    export.start().wait()
+    export.sql("ALTER TABLE @ DROP PARTITION p0")
+    export.wait()
+    with (other := OtherProgram(export, None)).commit() as metadata:
+        add_snapshot(metadata, 77, "replace")
+        for path in export.folder.glob("data/*"):
+            path.unlink()
+    export.insert([101])
+    export.wait_paused("only copy of dropped partition p0")
+    assert other.load() == metadata
+
+
+@pytest.mark.long
+def test_foreign_rows_pause_although_the_state_is_lost(other):
+    with other.commit() as metadata:
+        add_snapshot(metadata, 77, "append")
+    for path in other.export.folder.glob("metadata/*.state"):
+        path.unlink()
+    other.export.insert([3])
+    other.export.wait_paused("changed rows in snapshot 77")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("lost", ["metadata", "all"])
+def test_catalog_follows_a_rebuilt_location(shared, catalog, lost):
+    export = catalog.export(shared, f"rebuilt_{lost}").start()
+    catalog.check(export)
+    export.insert([3])
+    catalog.check(export)
+    if lost == "all":  # the numbers of the commits start again
+        export.sql("STOP EXPORT @")
+        shutil.rmtree(export.folder)
+        export.start()
+    else:
+        export.sql("PAUSE EXPORT @")
+        for path in export.folder.glob("metadata/[_v]*"):
+            path.unlink()
+        (export.folder / "metadata/00001-a.metadata.json").write_text(json.dumps(catalog.table))
+        export.sql("RESUME EXPORT @")
+    export.insert([4])
+    assert catalog.check(export).version == 3
+
+
+@pytest.mark.long
+def test_compaction_during_an_update(shared, catalog):
     export = catalog.export(shared, "racing").start()
     catalog.check(export)
 
-    def add_tag(request):
+    def compact(request):
         if request.command == "POST":
-            catalog.table["refs"]["theirs"] = {"snapshot-id": 1, "type": "tag"}
-            request.respond(409)
+            catalog.fault = lambda request: None
+            add_snapshot(catalog.table, 77, "replace")
 
-    catalog.fault = add_tag
+    catalog.fault = compact
     export.insert([1], 5)
-    export.wait_paused("a tag")
-    assert catalog.read(export).tags == {"theirs": 1}
+    assert catalog.check(export).version == 2
 
 
-@pytest.mark.parametrize("what", ["snapshot", pytest.param("table", marks=pytest.mark.long)])
-def test_foreign_changes_pause(shared, catalog, what):
-    export = catalog.export(shared, f"foreign_{what}").start()
+@pytest.mark.long
+def test_another_table_pauses(shared, catalog):
+    export = catalog.export(shared, "another").start()
     catalog.check(export)
     files = export.objects()
     catalog.updates.clear()
-    if what == "snapshot":
-        url = f"{catalog.table['location']}/metadata/snap-77-1-a.avro"
-        catalog.table["snapshots"].append({"snapshot-id": 77, "manifest-list": url})
-    else:
-        catalog.table["table-uuid"] = "other"
+    catalog.table |= {"table-uuid": "other", "location": "elsewhere"}
     export.insert([1], 5)
-    export.wait_paused({"snapshot": "snapshot 77", "table": "another table"}[what])
+    export.wait_paused("another table")
     assert export.objects() == files and not catalog.updates
 
 

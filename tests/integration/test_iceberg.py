@@ -755,7 +755,7 @@ def test_foreign_locations_are_refused(shared):
     other.sql("STOP EXPORT @")
     assert owner.start().check().number == table.number
     copy = owner.folder / f"metadata/v{table.number + 1}.metadata.json"
-    copy.write_text(json.dumps(table.metadata))
+    copy.write_text(json.dumps(table.metadata | {"properties": {}}))
     owner.insert([2])
     owner.wait_paused("another program has written")
     assert set(owner.objects()) == {*table.objects, f"metadata/{copy.name}"}

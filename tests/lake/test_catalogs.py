@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Iceberg's own REST server and moto's Glue follow exports on MinIO. pyiceberg reads through them."""
 
+import collections
 import contextlib
+import datetime
 import itertools
 import json
 import os
@@ -18,13 +20,14 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from pyiceberg.catalog import load_catalog
 from pyiceberg.exceptions import NoSuchTableError
+from pyiceberg.table import StaticTable
 
 import jvm
 import tide
-from export_history import MODES, PARTITIONED, VALUES, History
+from export_history import MODES, PARTITIONED, VALUES, Export, History
 from minio_server import ExpiringKeys, Minio
 from object_server import SECRET, ObjectServer
-from readers import from_arrow, plain
+from readers import ClickHouse, DuckDB, Spark, from_arrow, plain, s3_properties
 from test_readers import Lake, LakeDatabase, LakeExport
 
 pytestmark = pytest.mark.timeout(3600)
@@ -99,10 +102,13 @@ def proxy():
 
 
 @pytest.fixture(scope="module")
-def lake(proxy):
-    with pytest.MonkeyPatch.context() as patch, tide.Cluster() as c:
+def lake(proxy, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("lake")
+    options = [f"export_folders={folder}"]
+    with pytest.MonkeyPatch.context() as patch, tide.Cluster(participant=options) as c:
+        patch.setenv("SPARK_LOCAL_IP", "127.0.0.1")
         patch.setenv("AWS_EC2_METADATA_DISABLED", "true")
-        c.lake, s3 = c.top, Minio(c)
+        c.lake, s3 = folder, Minio(c)
         c.sql("CREATE DATABASE d")
         with ExpiringKeys(c, s3, proxy.url) as proxy.keys:
             yield Lake(c, s3, proxy.keys, [], None)
@@ -151,7 +157,7 @@ def catalog(request, lake, proxy, tmp_path_factory):
         tide.wait_until("the catalog responds", responds, 240, every=0.2)
         client = load_catalog(kind, **settings)
         client.create_namespace("company")
-        yield types.SimpleNamespace(kind=kind, client=client, properties=properties)
+        yield types.SimpleNamespace(kind=kind, url=url, client=client, properties=properties)
         for _, name, *_ in lake.c.sql("SHOW EXPORT", "d")[
             "data"
         ]:  # the next catalog gets the proxy
@@ -292,21 +298,211 @@ def test_tags_expiry_and_a_new_job(lake, catalog):
     assert len(compare(catalog, export).snapshots()) == 1
 
 
-def test_foreign_snapshot_pauses(lake, catalog):
-    definition = "(k INT, v INT) DUPLICATE KEY(k)"
-    export = LakeExport(lake, "foreign", definition, catalog.kind, **catalog.properties)
-    export.insert([1])
-    theirs = compare(catalog, export.start())
-    theirs.append(pa.Table.from_pylist([{"k": 9, "v": 9}], theirs.schema().as_arrow()))
-    export.insert([2])
-    export.wait_paused("another program has")
-    assert len(theirs.refresh().scan().to_arrow()) == 2
+def wait_equal(export, load):
+    """Waits until load() returns a table with the latest snapshot and its rows, and returns it."""
 
-    catalog.client.drop_table(("company", export.name))  # as the reason advises
+    def is_equal():
+        job = export.job()
+        assert job["State"] == "RUNNING", job["Reason"]
+        version = int(job["LatestVersion"])
+        with contextlib.suppress(FileNotFoundError, NoSuchTableError):
+            table = load()
+            if int(job["Version"]) == table.metadata.current_snapshot_id == version:
+                return rows_of(table.scan().to_arrow()) == rows_of(export.scan(version)) and table
+
+    try:
+        # An idle table is checked once in 60 intervals.
+        return tide.wait_until(
+            "the lake equals the table", is_equal, 90 + tide.DEADLINE_S, every=0.5
+        )
+    finally:
+        print(export.job())
+
+
+def start_small(lake, catalog, name):
+    """Returns an export at version 1, and a function that loads its table from the catalog."""
+    definition = "(k INT COMMENT 'our key', v INT) UNIQUE KEY(k)"
+    export = LakeExport(lake, name, definition, catalog.kind, **catalog.properties)
+    export.insert([1, 2])
+    compare(catalog, export.start())
+    return export, lambda: catalog.client.load_table(("company", export.name))
+
+
+def test_foreign_snapshot_pauses(lake, catalog):
+    """Follows both remedies that the reason gives."""
+    export, load = start_small(lake, catalog, "foreign")
+    load().delete("k = 1")
+    tide.wait_until("an idle round finds it", lambda: export.job()["Reason"], 180, every=1)
+    export.wait_paused("another program has changed rows")
+    load().manage_snapshots().rollback_to_snapshot(1).commit()
     export.sql("RESUME EXPORT @")
-    tide.wait_until("the export continues", lambda: int(export.job()["Version"]) == 2)
-    theirs = catalog.client.load_table(("company", export.name))
-    assert rows_of(theirs.scan().to_arrow()) == rows_of(export.scan(2))
+    export.insert([3])
+    theirs = wait_equal(export, load)
+
+    theirs.append(pa.Table.from_pylist([{"k": 9, "v": 9}], theirs.schema().as_arrow()))
+    export.insert([4])
+    export.wait_paused("another program has changed rows")
+    assert sorted(load().scan().to_arrow()["k"].to_pylist()) == [1, 2, 3, 9]
+    catalog.client.drop_table(("company", export.name))
+    export.sql("RESUME EXPORT @")
+    wait_equal(export, load)
+
+
+def test_comments_properties_and_tags_are_kept(lake, catalog, tmp_path_factory):
+    export, load = start_small(lake, catalog, "commented")
+    export.sql("CREATE SAVEPOINT ours ON @")
+    export.wait()
+    load().transaction().set_properties({"team": "x", "gc.enabled": "true"}).commit_transaction()
+    load().update_schema().update_column("v", doc="units").rename_column("k", "theirs").commit()
+    load().manage_snapshots().create_tag(1, "audit").commit()
+    export.sql("DROP SAVEPOINT ours ON @")
+    for change in "RENAME COLUMN v w", "MODIFY COLUMN k COMMENT 'new'":
+        export.sql(f"ALTER TABLE @ {change}")
+        table = wait_equal(export, load)
+    assert [(f.name, f.doc) for f in table.schema().fields] == [("k", "new"), ("w", "units")]
+    assert table.properties.items() >= {("team", "x"), ("gc.enabled", "false")}
+    assert {name for name in table.refs() if "/" not in name} == {"main", "audit"}
+    # With Glue, the location has the schema with the foreign comment too.
+    export.sql("CREATE SAVEPOINT later ON @")
+    tide.wait_until("the tag is exported", lambda: "later" in load().refs())
+    for kind in DuckDB, ClickHouse:
+        uri, folder = f"http://{lake.c.address()}/iceberg", tmp_path_factory.mktemp("reader")
+        with contextlib.closing(kind(uri, lake.s3, folder)) as reader:
+            names, rows = reader.read(export.name, None, None, catalog=False)
+        assert (names, sorted(rows)) == (["k", "w"], [(1, 0), (2, 0)])
+
+
+def test_descriptions_in_glue(lake, catalog):
+    if catalog.kind != "glue":
+        pytest.skip("only Glue has columns outside the table's metadata")
+    (export, load), glue = start_small(lake, catalog, "described"), catalog.client.glue
+
+    def get_entry():
+        entry = glue.get_table(DatabaseName="company", Name=export.name)["Table"]
+        return entry, entry["StorageDescriptor"]["Columns"]
+
+    entry, (k, v) = get_entry()
+    assert k["Comment"] == "our key"
+    v["Comment"], v["Parameters"]["personal"] = "units", "no"
+    entry = {name: entry[name] for name in ("Name", "Parameters", "StorageDescriptor")}
+    glue.update_table(DatabaseName="company", TableInput=entry | {"Description": "Stock"})
+    for change in "RENAME COLUMN v w", f"MODIFY COLUMN k COMMENT 'a\n{'é' * 300}'":
+        export.sql(f"ALTER TABLE @ {change}")
+        wait_equal(export, load)
+    entry, (k, w) = get_entry()
+    assert (entry["Description"], k["Comment"]) == ("Stock", "a " + "é" * 126)
+    assert (w["Name"], w["Comment"], w["Parameters"]["personal"]) == ("w", "units", "no")
+
+
+@pytest.mark.parametrize("lost", ["parquet", "avro", "state", "json", "state_json"])
+def test_catalog_follows_a_repair(lake, catalog, lost):
+    export, load = start_small(lake, catalog, f"lost_{lost}")
+    export.insert([3])
+    wait_equal(export, load).transaction().set_properties(team="x").commit_transaction()
+    export.sql("PAUSE EXPORT @")
+    for name in export.objects():
+        is_of_catalog = name.startswith("metadata/0")
+        if name.endswith(tuple(lost.split("_"))) and not is_of_catalog:
+            lake.files.delete_file(f"data/{export.name}/{name}")
+    left = set(export.objects())
+    export.sql("RESUME EXPORT @")
+    tide.wait_until(
+        "the repair is committed",
+        lambda: any(name.endswith(".json") for name in set(export.objects()) - left),
+    )
+    wait_equal(export, load)
+    export.insert([1], 5)
+    assert wait_equal(export, load).properties["team"] == "x"
+
+
+@pytest.fixture(scope="module")
+def spark(lake, tmp_path_factory):
+    with contextlib.closing(Spark("", lake.s3, tmp_path_factory.mktemp("spark"))) as reader:
+        # Lets Iceberg take new files for orphans. The public interface refuses this setting.
+        reader.session._jsparkSession.sessionState().conf().setConfString("spark.testing", "true")
+        reader.session.conf.set("spark.sql.shuffle.partitions", "1")
+        for name, value in ("accessKeyId", "test"), ("secretAccessKey", SECRET):
+            reader.session._jvm.System.setProperty(f"aws.{name}", value)
+        yield reader.session
+
+
+MAINTAINED = f"(k INT, v INT, c0 TEXT, c1 DATE) UNIQUE KEY(k) {PARTITIONED}"
+PROCEDURES = {
+    "rewrite_position_delete_files": ", options => map('rewrite-all', 'true')",
+    "rewrite_manifests": "",
+    "rewrite_data_files": ", options => map('rewrite-all', 'true')",
+    "expire_snapshots": ", older_than => TIMESTAMP '{now}'",
+    "remove_orphan_files": ", older_than => TIMESTAMP '{now}', prefix_listing => true",
+}
+
+
+def maintain_beside_history(spark, table, settings, export, load):
+    """Runs Spark's procedures on `table`, in a catalog with these settings. None of them changes a
+    row, so the lake must always return to the table's rows without a person."""
+    name, random, done = table.split(".")[0], tide.seeded_random(), collections.Counter()
+    history = History(export, random, [])
+    spark.conf.set(f"spark.sql.catalog.{name}", "org.apache.iceberg.spark.SparkCatalog")
+    for key, value in (settings | {"cache-enabled": "false"}).items():
+        spark.conf.set(f"spark.sql.catalog.{name}.{key}", value)
+
+    def call(procedure, enables_gc):
+        if enables_gc:
+            spark.sql(f"ALTER TABLE {table} SET TBLPROPERTIES ('gc.enabled' = 'true')")
+        arguments = PROCEDURES[procedure].format(now=datetime.datetime.now(datetime.UTC))
+        rows = spark.sql(f"CALL {name}.system.{procedure}(table => '{table}'{arguments})").collect()
+        done[procedure] += any(map(any, rows))
+
+    # While the job is paused, each procedure succeeds. Together they delete all its data files.
+    for keys in range(300), range(0, 300, 40):
+        export.insert(keys, len(keys))
+        wait_equal(export, load)
+    export.sql("PAUSE EXPORT @")
+    for procedure in PROCEDURES:
+        call(procedure, enables_gc=True)
+    assert all(done.values()), done
+    export.sql("RESUME EXPORT @")
+    assert wait_equal(export, load).properties["gc.enabled"] == "false"
+
+    for _ in range(tide.scale(1, 3, 20)):
+        for procedure in random.sample(list(PROCEDURES), len(PROCEDURES)):
+            history.load()
+            history.step()
+            try:
+                call(procedure, enables_gc=random.random() < 0.7)
+            except Exception as error:  # it has lost a race with the export, or GC is disabled
+                history.log.append((procedure, str(error)[:300]))
+        print(history.log, done)
+        wait_equal(export, load)
+    export.sql("STOP EXPORT @")
+
+
+def test_spark_maintains_the_table_in_a_catalog(lake, catalog, spark):
+    properties = catalog.properties | {"write_mode": "merge-on-read"}
+    export = LakeExport(lake, "maintained", MAINTAINED, catalog.kind, **properties).start()
+    settings = s3_properties(lake.s3) | {
+        "type": catalog.kind,
+        "uri": catalog.url,
+        "glue.endpoint": catalog.url,
+        "io-impl": "org.apache.iceberg.aws.s3.S3FileIO",
+        "s3.path-style-access": "true",
+        "client.region": "us-east-1",
+    }
+    name = f"company.{export.name}"
+    maintain_beside_history(
+        spark, f"{catalog.kind}.{name}", settings, export, lambda: catalog.client.load_table(name)
+    )
+
+
+def test_spark_maintains_the_table_in_its_location(lake, spark):
+    export = Export(lake.c, "maintained", MAINTAINED, write_mode="merge-on-read")
+    location = f"file://{lake.c.lake}/d/maintained"
+    maintain_beside_history(
+        spark,
+        "folder.d.maintained",
+        {"type": "hadoop", "warehouse": f"file://{lake.c.lake}"},
+        export.start(location),
+        lambda: StaticTable.from_metadata(location),
+    )
 
 
 def test_names_of_a_database(lake, catalog):

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "formats/iceberg/iceberg_catalog.h"
+#include "formats/iceberg/iceberg_foreign.h"
 
 static const char OURS[] =
     "{'table-uuid':'u','location':'l','last-sequence-number':5,'current-schema-id':1,'schemas':["
@@ -44,10 +45,11 @@ static int update(bool is_glue, const char *table)
     struct json_doc *ours = parse(OURS), *theirs = parse(table);
 
     buf_clear(&request);
-    const int err =
-        is_glue
-            ? iceberg_glue_update(json_doc_root(ours), json_doc_root(theirs), "t", &request, NULL)
-            : iceberg_rest_update(json_doc_root(ours), json_doc_root(theirs), &request, NULL);
+    int err = 0;
+    if (is_glue)
+        iceberg_glue_update(json_doc_root(ours), json_doc_root(theirs), "t", &request);
+    else
+        err = iceberg_rest_update(json_doc_root(ours), json_doc_root(theirs), &request, NULL);
     assert_non_null(buf_cstr(&request));
     replace((char *)request.data, '"', '\'');
     json_doc_close(ours);
@@ -61,22 +63,33 @@ static void expect(const char *part)
         fail_msg("%s lacks %s", buf_cstr(&request), part);
 }
 
+static bool is_in_location(const char *entry)
+{
+    struct json_doc *doc = parse(entry);
+    char name[ICEBERG_NAME_BYTES];
+    const bool found = iceberg_glue_metadata_name("l", json_doc_root(doc), name);
+
+    json_doc_close(doc);
+    return found;
+}
+
 #define GLUE_TABLE(file)                                                                     \
     "{'VersionId':'7','Description':'d','Parameters':{'team':'x','metadata_location':'" file \
     ".metadata.json'}}"
 
-static void test_glue_moves_only_forward(void **state)
+static void test_glue_names_our_commit(void **state)
 {
     (void)state;
     assert_int_equal(update(true, GLUE_TABLE("l/metadata/v4")), 0);
     expect("'VersionId':'7'");
     expect("'Description':'d'");
     expect("'metadata_location':'l/metadata/v5.metadata.json','team':'x'}");
-    expect("{'Name':'b','Type':'map<bigint,struct<c:array<int>>>'}");
+    expect("{'Name':'b','Type':'map<bigint,struct<c:array<int>>>',");
     assert_int_equal(update(true, GLUE_TABLE("l/metadata/v5")), 0);
     assert_int_equal(request.len, 0);
-    assert_int_equal(update(true, GLUE_TABLE("l/metadata/v6")), TG_CONFLICT);
-    assert_int_equal(update(true, GLUE_TABLE("l2/metadata/v4")), TG_CONFLICT);
+    assert_true(is_in_location(GLUE_TABLE("l/metadata/00001-a")));
+    assert_false(is_in_location(GLUE_TABLE("l2/metadata/v4")));
+    assert_false(is_in_location(GLUE_TABLE("l/metadata/../../v4")));
     buf_close(&request);
 }
 
@@ -84,16 +97,15 @@ static void test_rest_uses_the_ids_and_the_time_of_the_catalog(void **state)
 {
     (void)state;
     assert_int_equal(update(false,
-                            "{'table-uuid':'u','last-sequence-number':3,'last-updated-ms':20,"
+                            "{'table-uuid':'u','last-sequence-number':4,'last-updated-ms':20,"
                             "'schemas':[{'schema-id':4,'fields':"
                             "[{'type':'decimal(9,2)','name':'a'}]}]}"),
                      0);
-    expect("{'schema-id':4,'timestamp-ms':20,'snapshot-id':8,");
+    expect("{'schema-id':4,'timestamp-ms':20,'sequence-number':5,'snapshot-id':8,");
     expect("'schema':{'type':'struct','schema-id':5,");
-    expect("{'schema-id':5,'timestamp-ms':30,'snapshot-id':9,");
+    expect("{'schema-id':5,'timestamp-ms':30,'sequence-number':6,'snapshot-id':9,");
     expect("'set-current-schema','schema-id':5}");
-    assert_int_equal(update(false, "{'table-uuid':'u','properties':{'tidegate.commit':'6'}}"),
-                     TG_CONFLICT);
+    assert_int_equal(update(false, "{'table-uuid':'u','format-version':3}"), TG_CONFLICT);
     assert_int_equal(request.len, 0);
     buf_close(&request);
 }
@@ -111,15 +123,17 @@ static void test_a_huge_table_is_refused(void **state)
     for (int i = 0; i < 1000000; i++)
         buf_append_str(&table, ",'':0");
     buf_append_str(&table, ",'current-schema-id':1}");
-    assert_int_equal(update(false, buf_cstr(&table)), TG_CONFLICT);
+    struct json_doc *doc = parse(buf_cstr(&table));
+    const struct iceberg_state ours = {.location = (char[]){"l"}};
+    assert_int_equal(iceberg_foreign_check(&ours, json_doc_root(doc), "", NULL), TG_CONFLICT);
+    json_doc_close(doc);
     buf_close(&table);
-    buf_close(&request);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_glue_moves_only_forward),
+        cmocka_unit_test(test_glue_names_our_commit),
         cmocka_unit_test(test_a_huge_table_is_refused),
         cmocka_unit_test(test_rest_uses_the_ids_and_the_time_of_the_catalog)};
 
