@@ -451,7 +451,7 @@ static void expect_pass(uint64_t seed, bool loses_files)
 static void test_overtaken_check_of_the_server(void **state)
 {
     (void)state;
-    expect_pass(323, false);
+    expect_pass(142, false);
 }
 
 static void test_seeds(void **state)
