@@ -335,6 +335,14 @@ groups:
           summary: An export is over an hour late.
           runbook: docs/operate/monitoring.md#tidegateexportlagging
 
+      - alert: TidegateErasureOverdue
+        expr: max by (cluster) (tidegate_erasure_overdue_tables) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A table or its export may store deleted data beyond its erasure deadline.
+          runbook: docs/operate/monitoring.md#tidegateerasureoverdue
+
       - alert: TidegateLoadJobFailed
         expr: tidegate_load_jobs_failed > 0
         for: 1m

@@ -479,6 +479,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_erasure_overdue_tables{cluster="bad"}
+        values: 1+0x60
+      - series: tidegate_erasure_overdue_tables{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateErasureOverdue", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_load_jobs_failed{cluster="bad"}
         values: 1+0x60
       - series: tidegate_load_jobs_failed{cluster="good"}

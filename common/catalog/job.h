@@ -116,7 +116,8 @@ RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
     F(SINCE(3, UINT(uint8_t)), used_percent)        /* of the nearest limit on its files */   \
     F(SINCE(3, CHARS(EXPORT_FOLDER_BYTES)), folder) /* of a table job, within the location */ \
     F(SINCE(4, BOOL), has_alias)                    /* see EXPORT_ALIAS; never cleared */     \
-    F(SINCE(4, BOOL), is_withdrawn)                 /* its hints may have been removed */
+    F(SINCE(4, BOOL), is_withdrawn)                 /* its hints may have been removed */     \
+    F(SINCE(4, UINT(version_t)), erased)            /* no file has what was deleted up to it */
 RECORD_DECLARE(export_progress, EXPORT_PROGRESS_FIELDS);
 
 /* A table as of one round of a database export. The database export itself uses only the time. */

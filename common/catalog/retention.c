@@ -65,6 +65,15 @@ bool retention_keeps_column(const struct retention *retention, uint32_t id)
     return id / 8 >= expired->len || (expired->data[id / 8] >> id % 8 & 1) == 0;
 }
 
+uint32_t retention_count_expired_columns(const struct retention *retention)
+{
+    uint32_t count = 0;
+
+    for (size_t i = 0; i < retention->expired_columns.len; i++)
+        count += (uint32_t)__builtin_popcount(retention->expired_columns.data[i]);
+    return count;
+}
+
 bool retention_is_subset(const struct retention *later, const struct retention *earlier)
 {
     for (uint32_t i = 0; i < later->kept_count; i++)

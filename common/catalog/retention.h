@@ -30,6 +30,7 @@ bool retention_keeps(const struct retention *retention, version_t version);
 /* Whether any version in [from, to] is kept. Both ends are included; false if from > to. */
 bool retention_keeps_any(const struct retention *retention, version_t from, version_t to);
 bool retention_keeps_column(const struct retention *retention, uint32_t id);
+uint32_t retention_count_expired_columns(const struct retention *retention);
 /* Whether `earlier` keeps every version and every change that `later` keeps. Ignores seq. */
 bool retention_is_subset(const struct retention *later, const struct retention *earlier);
 

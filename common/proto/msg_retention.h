@@ -84,7 +84,8 @@ enum { INDEX_PLAN_BYTES_MAX = 16 * 1024 * 1024 };
     /* Copy the bulk DUPLICATE versions up to this one into runs (docs/guide/clustering.md). */   \
     F(ADDED(UINT(version_t)), clustered)                                                          \
     /* Up to this version, DUPLICATE rows that are in runs need no changelog. */                  \
-    F(ADDED(UINT(version_t)), trim_mark)
+    F(ADDED(UINT(version_t)), trim_mark)                                                          \
+    F(ADDED(BOOL), has_erasure_deadline)
 RECORD_DECLARE(replica_order, REPLICA_ORDER_FIELDS);
 
 /* Offers the copy of a rebucketing. The first participant to begin its load gets it. */

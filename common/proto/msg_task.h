@@ -92,7 +92,10 @@ RECORD_DECLARE(export_name, EXPORT_NAME_FIELDS);
     /* Export: dropped and replaced tables. */                                                    \
     F(ADDED(RANGE(enum export_work, 0, EXPORT_WORK_LAST_ROUND)), work)                            \
     F(ADDED(BOOL), has_successor) /* another table job replaces the entry in the catalog */       \
-    F(ADDED(LIST(RECORD(export_name), name_count, TASK_OBJECTS_MAX)), names) /* with `set` */
+    F(ADDED(LIST(RECORD(export_name), name_count, TASK_OBJECTS_MAX)), names) /* with `set` */     \
+    /* Export: what the versions up to this one have deleted must leave the files now. */         \
+    F(ADDED(UINT(version_t)), erase_until)                                                        \
+    F(ADDED(BOOL), has_erasure_deadline)
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {

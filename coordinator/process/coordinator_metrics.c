@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Updates the coordinator's metrics before each GET /metrics. */
 #include "common/base/metrics.h"
+#include "coordinator/leader/status/erasure_status.h"
 #include "coordinator/leader/status/limit_usage.h"
 #include "coordinator/machine/state/label_verdict.h"
 #include "coordinator/machine/state/rebucket.h"
@@ -244,6 +245,18 @@ static void set_transaction_metrics(const struct coordinator *c, const struct st
     }
 }
 
+static uint64_t count_overdue_erasures(const struct consensus *consensus)
+{
+    const struct state *state = consensus_state(consensus);
+    uint64_t count = 0;
+
+    if (!consensus_is_leader(consensus))
+        return 0;
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+        count += erasure_is_overdue(state, table, consensus->ops->elapsed_ms(consensus));
+    return count;
+}
+
 /* Only the leader's elapsed time advances while the cluster is idle. */
 static uint64_t count_expired_precommits(const struct consensus *consensus)
 {
@@ -306,6 +319,9 @@ void coordinator_metrics_refresh(void *data)
         "tidegate_precommits_expired",
         "precommits with rows that expired in the last seven days, unless dismissed (leader only)",
         count_expired_precommits(c->core.dispatch.consensus));
+    metrics_set_gauge("tidegate_erasure_overdue_tables",
+                      "tables that may store deleted data beyond erasure_seconds (leader only)",
+                      count_overdue_erasures(c->core.dispatch.consensus));
     set_limit_metrics(state, c->options->state_memory_max);
     metrics_set_gauge("tidegate_state_limit_bytes", "the option state_memory_max",
                       c->options->state_memory_max);

@@ -78,6 +78,7 @@ RECORD_DEFINE(iceberg_totals, ICEBERG_TOTALS_FIELDS);
 RECORD_DEFINE(iceberg_snapshot, ICEBERG_SNAPSHOT_FIELDS);
 RECORD_DEFINE(iceberg_tag, ICEBERG_TAG_FIELDS);
 RECORD_DEFINE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
+RECORD_DEFINE(iceberg_replaced, ICEBERG_REPLACED_FIELDS);
 RECORD_DEFINE(iceberg_state, ICEBERG_STATE_FIELDS, .version = 1, .validate = is_valid_state);
 RECORD_DEFINE(iceberg_checkpoint, ICEBERG_CHECKPOINT_FIELDS, .version = 1);
 
@@ -249,12 +250,17 @@ static bool is_needed(const struct iceberg_state *state, struct iceberg_retired 
     return false;
 }
 
+static bool is_in_replaced(const struct iceberg_state *state, struct iceberg_retired retired)
+{
+    return retired.object.number < state->replaced.until && state->replaced.first < retired.until;
+}
+
 static void forget_objects(struct iceberg_state *state)
 {
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < state->retired_count; i++)
-        if (is_needed(state, state->retired[i]))
+        if (is_needed(state, state->retired[i]) || is_in_replaced(state, state->retired[i]))
             state->retired[kept++] = state->retired[i];
     state->retired_count = kept;
 }
@@ -297,11 +303,19 @@ static uint64_t expiry_of(const struct iceberg_snapshot *snapshot, bool is_costl
            (is_costly ? MIN(keep_us, ICEBERG_KEEP_SECONDS_MIN * UINT64_C(1000000)) : keep_us);
 }
 
+static uint64_t expiry_of_replaced(const struct iceberg_state *state, uint64_t keep_us)
+{
+    return state->replaced.until != 0 ? state->replaced.superseded_us + keep_us : UINT64_MAX;
+}
+
 bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_us)
 {
     const uint32_t before = state->snapshot_count, costly = count_costly(state);
     uint32_t candidates = 0, kept = 0;
+    const bool releases_replaced = expiry_of_replaced(state, keep_us) <= now_us;
 
+    if (releases_replaced)
+        state->replaced = (struct iceberg_replaced){0};
     for (uint32_t i = 0; i < before; i++)
         candidates += may_expire(state, &state->snapshots[i]);
     /* A commit adds at most one, so removing two makes the list of retired objects shrink. */
@@ -320,7 +334,7 @@ bool iceberg_expire(struct iceberg_state *state, uint64_t now_us, uint64_t keep_
     state->snapshot_count = kept;
     forget_objects(state);
     forget_schemas(state);
-    return kept < before;
+    return kept < before || releases_replaced;
 }
 
 void iceberg_remove_saved(struct iceberg_state *state, uint32_t index)
@@ -332,7 +346,7 @@ void iceberg_remove_saved(struct iceberg_state *state, uint32_t index)
 uint64_t iceberg_next_expiry(const struct iceberg_state *state, uint64_t keep_us)
 {
     const uint32_t costly = count_costly(state);
-    uint64_t next = UINT64_MAX;
+    uint64_t next = expiry_of_replaced(state, keep_us);
 
     for (uint32_t i = 0; i < state->snapshot_count; i++)
         if (may_expire(state, &state->snapshots[i]))

@@ -135,16 +135,17 @@ struct iceberg_listed iceberg_listed(const struct iceberg_file *file, enum icebe
 RECORD_DECLARE(iceberg_partition, ICEBERG_PARTITION_FIELDS);
 
 /* The files of one snapshot, and what they were written from. */
-#define ICEBERG_CONTENTS_FIELDS(F)                                                  \
-    F(UINT(version_t), version) /* 0 before the first snapshot */                   \
-    F(UINT(uint64_t), time_us)                                                      \
-    F(UINT(uint32_t), schema)                                                       \
-    F(UINT(uint32_t), next_column_id)                                               \
-    F(LIST(RECORD(iceberg_field), field_count, COLUMNS_MAX), fields)                \
-    /* Dropped and renamed fields, which files may still have under these names. */ \
-    F(LIST(RECORD(iceberg_field), former_count, ICEBERG_FORMER_NAMES_MAX), former)  \
-    /* Ascending by id. Each has files. */                                          \
-    F(LIST(RECORD(iceberg_partition), partition_count, ICEBERG_PARTITIONS_MAX), partitions)
+#define ICEBERG_CONTENTS_FIELDS(F)                                                          \
+    F(UINT(version_t), version) /* 0 before the first snapshot */                           \
+    F(UINT(uint64_t), time_us)                                                              \
+    F(UINT(uint32_t), schema)                                                               \
+    F(UINT(uint32_t), next_column_id)                                                       \
+    F(LIST(RECORD(iceberg_field), field_count, COLUMNS_MAX), fields)                        \
+    /* Dropped and renamed fields, which files may still have under these names. */         \
+    F(LIST(RECORD(iceberg_field), former_count, ICEBERG_FORMER_NAMES_MAX), former)          \
+    /* Ascending by id. Each has files. */                                                  \
+    F(LIST(RECORD(iceberg_partition), partition_count, ICEBERG_PARTITIONS_MAX), partitions) \
+    F(ADDED(UINT(version_t)), erased) /* see lake_erasure.h. Feature level 4. */
 RECORD_DECLARE(iceberg_contents, ICEBERG_CONTENTS_FIELDS);
 
 #define ICEBERG_TOTALS_FIELDS(F) \
@@ -172,7 +173,8 @@ RECORD_DECLARE(iceberg_totals, ICEBERG_TOTALS_FIELDS);
     /* Since feature level 3. The totals above are those of data files, with their deleted rows. */ \
     F(ADDED(RECORD(iceberg_totals)), total_deletes)                                                 \
     F(ADDED(RECORD(iceberg_totals)), added_deletes)                                                 \
-    F(ADDED(RECORD(iceberg_totals)), removed_deletes)
+    F(ADDED(RECORD(iceberg_totals)), removed_deletes)                                               \
+    F(ADDED(UINT(version_t)), erased) /* as in its contents. Feature level 4. */
 RECORD_DECLARE(iceberg_snapshot, ICEBERG_SNAPSHOT_FIELDS);
 
 /* The version whose rows it has. */
@@ -201,6 +203,15 @@ RECORD_DECLARE(iceberg_tag, ICEBERG_TAG_FIELDS);
     F(ADDED(BOOL), has_delete_manifest) /* Feature level 4. */
 RECORD_DECLARE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
 
+/* The snapshots of the numbers [first, until), which an erasure has replaced by one of the same
+ * version. Queries may still read their files, which expire like those of a superseded snapshot. */
+#define ICEBERG_REPLACED_FIELDS(F)                     \
+    F(UINT(uint64_t), first)                           \
+    F(UINT(uint64_t), until) /* 0 if there are none */ \
+    F(UINT(uint64_t), superseded_us)                   \
+    F(UINT(version_t), erased)
+RECORD_DECLARE(iceberg_replaced, ICEBERG_REPLACED_FIELDS);
+
 #define ICEBERG_STATE_FIELDS(F)                                                                   \
     F(CHARS(NAME_BYTES), cluster)                                                                 \
     F(UINT(table_id), table)                                                                      \
@@ -224,7 +235,10 @@ RECORD_DECLARE(iceberg_retired, ICEBERG_RETIRED_FIELDS);
     F(ADDED(CHARS(NAME_BYTES)), catalog_table) /* the name that a table job gave it there */      \
     /* The zone of the table's TIMESTAMP values. It stays "" if the state began before feature */ \
     /* level 4: such columns are then timestamps without a zone, which Iceberg cannot promote. */ \
-    F(ADDED(CHARS(NAME_BYTES)), timestamp_zone)
+    F(ADDED(CHARS(NAME_BYTES)), timestamp_zone)                                                   \
+    /* Only a table with an erasure deadline has these two. Feature level 4. */                   \
+    F(ADDED(RECORD(iceberg_replaced)), replaced)                                                  \
+    F(ADDED(UINT(version_t)), before_kept) /* the last version without kept or saved files */
 RECORD_DECLARE(iceberg_state, ICEBERG_STATE_FIELDS);
 
 /* The files that a long step has written so far. See lake_checkpoint.h. */

@@ -395,6 +395,30 @@ static bool sum_groups(struct column_type type, struct slice measured, struct ic
     return found;
 }
 
+/* Appends the entry of a string field. Its former bounds may be values of removed rows, which must
+ * not outlast those. Parquet has no bound for a very long value, so an empty one is unknown. */
+static void narrow_strings(const struct iceberg_field *field, struct slice measured,
+                           const struct iceberg_entry *old, struct buf *out)
+{
+    struct iceberg_stats all = {.is_unordered = old->lower.len == 0 && old->upper.len == 0};
+    struct iceberg_entry group;
+    struct cursor cursor;
+
+    cursor_init(&cursor, measured.data, measured.len);
+    while (iceberg_stats_next(&cursor, &group)) {
+        if (group.field != field->id)
+            continue;
+        all.nulls += group.nulls;
+        if (group.lower.len == 0 || group.upper.len == 0)
+            continue;
+        /* The converter puts a quote before each bound. */
+        all.is_unordered |= group.upper.len == 1;
+        add_bytes(&all, slice_of(group.lower.data + 1, group.lower.len - 1));
+        add_bytes(&all, slice_of(group.upper.data + 1, group.upper.len - 1));
+    }
+    iceberg_stats_encode(&all, field, out);
+}
+
 void iceberg_stats_narrow(const struct iceberg_contents *contents, struct slice measured,
                           struct buf *stats)
 {
@@ -407,8 +431,12 @@ void iceberg_stats_narrow(const struct iceberg_contents *contents, struct slice 
 
         if (!find_entry(&before, now.field, &old) || !sum_groups(type, measured, &now))
             continue;
+        if (order_of(type) == ORDER_BYTES) {
+            narrow_strings(&contents->fields[f], measured, &old, stats);
+            continue;
+        }
         /* Parquet has bounds even where we leave them out, as for a file with NaN. */
-        if (order_of(type) == ORDER_BYTES || old.lower.len == 0) {
+        if (old.lower.len == 0) {
             now.lower = old.lower;
             now.upper = old.upper;
         }

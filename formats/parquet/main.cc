@@ -551,7 +551,7 @@ struct filter_sink {
 };
 
 /* For each row group and column that is not nested: its field id, its NULLs, and its bounds as Iceberg
- * encodes them. Strings get no bounds. */
+ * encodes them. A string's bound is a quote and up to 65 bytes, so that only a group of NULLs has none. */
 static void print_statistics(const parquet::FileMetaData &footer)
 {
     std::string out;
@@ -571,8 +571,10 @@ static void print_statistics(const parquet::FileMetaData &footer)
             append(int32_t{column->schema_node()->field_id()});
             append(int64_t{stats->null_count()});
             for (std::string bound : {stats->EncodeMin(), stats->EncodeMax()}) {
-                if (!stats->HasMinMax() || type == parquet::Type::BYTE_ARRAY)
+                if (!stats->HasMinMax())
                     bound.clear();
+                if (type == parquet::Type::BYTE_ARRAY && stats->num_values() > 0)
+                    bound = '"' + bound.substr(0, 65);
                 if (column->logical_type()->is_decimal() &&
                     type != parquet::Type::FIXED_LEN_BYTE_ARRAY)
                     std::ranges::reverse(bound);

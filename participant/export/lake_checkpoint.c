@@ -132,8 +132,12 @@ struct lake_progress lake_checkpoint_adopt(const struct lake_checkpoint *c,
     /* Only where a file starts is known, so the last one is written again. */
     if (!progress.is_complete && f->point->schema.key_model != KEY_DUPLICATE && count > 0)
         progress.from = buf_slice(&old->files[--count].from);
-    for (uint32_t i = 0; i < count; i++)
-        record_copy(iceberg_file_record, &old->files[i], ICEBERG_APPEND(f->list, f->count));
+    for (uint32_t i = 0; i < count; i++) {
+        struct iceberg_file *file = ICEBERG_APPEND(f->list, f->count);
+
+        record_copy(iceberg_file_record, &old->files[i], file);
+        file->snapshot = f->snapshot; /* an erasure may continue as a merge snapshot */
+    }
     return progress;
 }
 

@@ -161,6 +161,36 @@ static bool may_have_any(const struct lake_removed *removed, const struct iceber
     return at < removed->count && !precedes(&keys->upper, &prefixes[at]);
 }
 
+/* Whether `key` starts with the bound, apart from the bound's padding. */
+static bool reveals(const struct iceberg_prefix *bound, uint8_t padding,
+                    const struct iceberg_prefix *key)
+{
+    size_t len = sizeof bound->bytes;
+
+    while (len > 0 && bound->bytes[len - 1] == padding)
+        len--;
+    return memcmp(bound, key, len) == 0;
+}
+
+void lake_removed_widen_bounds(const struct lake_removed *removed, struct iceberg_keys *keys)
+{
+    const struct iceberg_prefix *prefixes = (const void *)removed->prefixes.data;
+    const size_t size = sizeof keys->lower.bytes;
+    uint32_t first, end;
+    size_t shared = 0;
+
+    BINARY_SEARCH(first, removed->count, precedes(&prefixes[first], &keys->lower));
+    BINARY_SEARCH(end, removed->count, !precedes(&keys->upper, &prefixes[end]));
+    if (first >= end)
+        return;
+    while (shared < size && keys->lower.bytes[shared] == keys->upper.bytes[shared])
+        shared++;
+    if (reveals(&keys->lower, 0, &prefixes[first]))
+        memset(keys->lower.bytes + shared, 0, size - shared);
+    if (reveals(&keys->upper, UINT8_MAX, &prefixes[end - 1]))
+        memset(keys->upper.bytes + shared, UINT8_MAX, size - shared);
+}
+
 /* Sorted hashes. Every row of a key file is looked up, so `starts` has the index of the first hash for each
  * value of the leading bits. */
 struct hash_set {

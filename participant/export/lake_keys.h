@@ -54,6 +54,9 @@ int lake_removed_add(struct lake_removed *removed, struct slice key);
  * rows has exactly those of the keys, and a longer one means that hashes collide. It stops after count + 1. */
 int lake_removed_find(struct lake_removed *removed, struct lake_location *location,
                       const struct iceberg_file *files, uint32_t file_count, struct tg_errmsg *msg);
+/* Cuts each bound that shows a removed key down to the bytes that all keys of the file share. Copies
+ * of the file inherit its bounds, which would keep that key in the state for good. */
+void lake_removed_widen_bounds(const struct lake_removed *removed, struct iceberg_keys *keys);
 /* Zeroes it. */
 void lake_removed_close(struct lake_removed *removed);
 

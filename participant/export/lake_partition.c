@@ -426,6 +426,7 @@ static int apply_batch(struct batch *b, const struct partition *changed,
     /* Backwards, so that the indexes of the files stay valid. */
     for (uint32_t end = count, begin; end > 0 && err == 0 && *is_exact; end = begin) {
         begin = first_of_file(rows, end);
+        lake_removed_widen_bounds(&b->removed, &p->files[rows[begin].file].keys);
         err = remove_rows(w, p, rows + begin, end - begin);
     }
     return err;
@@ -521,7 +522,7 @@ static int merge_small_files(struct lake_work *w, struct iceberg_partition *p)
     return finish_copies(w, p, begin, begin + count, err);
 }
 
-static int remove_delete_files(struct lake_work *w, struct iceberg_partition *p)
+int lake_partition_apply_deletes(struct lake_work *w, struct iceberg_partition *p)
 {
     int err = 0;
 
@@ -536,7 +537,7 @@ int lake_partition_repair_kept(struct lake_work *w, struct iceberg_partition *p)
 {
     for (uint32_t i = 0; i < p->file_count; i++)
         if (lake_location_lacks(w->step->location, p->files[i].deletes.object, ICEBERG_DELETES))
-            return remove_delete_files(w, p);
+            return lake_partition_apply_deletes(w, p);
     return 0;
 }
 
@@ -547,7 +548,7 @@ int lake_partition_merge(struct lake_work *w, struct iceberg_partition *p, enum 
         model == KEY_DUPLICATE || (!p->kept && p->files[0].keys.object.number != 0);
     const int err = may_reorder ? merge_small_files(w, p) : 0;
 
-    return err != 0 || w->step->round->merge_on_read ? err : remove_delete_files(w, p);
+    return err != 0 || w->step->round->merge_on_read ? err : lake_partition_apply_deletes(w, p);
 }
 
 /* ---- Partitions ---- */

@@ -18,6 +18,7 @@ struct lake_work {
     struct unresponsive_nodes unresponsive;
     bool only_loads; /* no version replaces the table, restores or reverts */
     bool has_drop;   /* some version drops partitions */
+    bool erases_all; /* see lake_erasure_needs_rewrite */
     int write_err;   /* from `files`, as opposed to a read that feeds them */
 };
 
@@ -28,6 +29,8 @@ int lake_partition_update(struct lake_work *w, const struct partition *partition
 int lake_partition_repair_kept(struct lake_work *w, struct iceberg_partition *p);
 /* Merges small files if they are many, and for copy-on-write applies the delete files. */
 int lake_partition_merge(struct lake_work *w, struct iceberg_partition *p, enum key_model model);
+/* Replaces each file that has a delete file by a copy without the deleted rows. */
+int lake_partition_apply_deletes(struct lake_work *w, struct iceberg_partition *p);
 /* Replaces p->files[begin, end) with those that w->files has written. */
 void lake_partition_replace(struct lake_work *w, struct iceberg_partition *p, uint32_t begin,
                             uint32_t end);

@@ -18,6 +18,7 @@
 #include "common/base/random.h"
 #include "common/proto/feature.h"
 #include "formats/iceberg/iceberg_schema.h"
+#include "participant/export/lake_erasure.h"
 #include "participant/export/lake_recover.h"
 #include "participant/export/lake_repair.h"
 #include "participant/export/lake_step.h"
@@ -28,12 +29,14 @@ struct exporter {
     const struct lake_round *round;
     struct lake_location location;
     struct lake_catalog *catalog;
-    struct pinned_read latest; /* the version at which the round ends */
-    bool *unreadable;          /* parallel to the round's tags */
-    version_t skipped;         /* no step stops for a drop at this version or before */
-    bool skips_changes;        /* for the next step */
-    bool has_bad_file;         /* a step could not read a file, so attempts start with a sweep */
-    uint32_t repairs;          /* in this attempt */
+    struct pinned_read latest;       /* the version at which the round ends */
+    bool *unreadable;                /* parallel to the round's tags */
+    version_t skipped;               /* no step stops for a drop at this version or before */
+    bool skips_changes;              /* for the next step */
+    enum lake_erase_mode erase_mode; /* likewise */
+    bool has_erased;                 /* in this round */
+    bool has_bad_file; /* a step could not read a file, so attempts start with a sweep */
+    uint32_t repairs;  /* in this attempt */
     struct lake_result *result;
     struct tg_errmsg *msg;
 };
@@ -197,6 +200,7 @@ static int add_snapshot(struct exporter *r, struct iceberg_contents *contents, v
                              .point = is_latest ? &r->latest.point : &older.point,
                              .changes = changes,
                              .skips_changes = r->skips_changes,
+                             .erase_mode = r->erase_mode,
                              .checkpoint = checkpoint,
                              .result = r->result,
                              .msg = r->msg};
@@ -335,6 +339,58 @@ static int add_detached(struct exporter *r, version_t version)
             iceberg_retire(state, contents.partitions[i].files[j].object, until);
     }
     record_close(iceberg_contents_record, &contents);
+    return err;
+}
+
+/* ---- Erasure ---- */
+
+/* Adds a snapshot without dead values, if one is due and possible, and then sets *added. A merge
+ * snapshot releases the old files only once a later version supersedes its parent, so an idle table
+ * replaces the parent instead. */
+static int add_erasure(struct exporter *r, bool *added)
+{
+    struct iceberg_state *state = &r->location.state;
+    const version_t current = state->current.version;
+    const bool is_idle = current == r->latest.point.version;
+    const bool must_wait = is_idle
+                               ? state->replaced.until != 0
+                               : iceberg_find_snapshot(state, ICEBERG_MERGE_BASE + current) != NULL;
+    struct pinned_read changes = {0};
+
+    if (r->has_erased || must_wait || !lake_erasure_is_due(state, r->round->erase_until))
+        return 0;
+    int err = pin_changes(r, current, &changes);
+    pinned_read_close(&changes);
+    if (err != 0) /* without the exported version, the next step rewrites all files */
+        return err == TG_EXPIRED ? 0 : err;
+    r->erase_mode = is_idle ? LAKE_ERASE_IN_PLACE : LAKE_ERASE_AS_MERGE;
+    err = move_forward(r, current);
+    r->erase_mode = LAKE_NO_ERASURE;
+    *added = r->has_erased = err == 0;
+    if (*added && is_idle)
+        lake_erasure_replace(state, clock_wall_us(clock_system()));
+    return err;
+}
+
+static bool record_erasure(struct exporter *r)
+{
+    return r->round->has_erasure_deadline && lake_erasure_record(&r->location.state);
+}
+
+/* Raises the result's erased version after the last commit. Garbage must have been deleted first,
+ * so this sweeps if the deadline is near. */
+static int confirm_erasure(struct exporter *r)
+{
+    struct lake_location *location = &r->location;
+    const version_t erased = lake_erasure_progress(&location->state);
+    int err = 0;
+
+    if (!r->round->has_erasure_deadline || location->may_lead_catalog)
+        return 0;
+    if (location->owes_sweep && r->result->erased < MIN(erased, r->round->erase_until))
+        err = lake_location_tidy(location, true, r->msg);
+    if (err == 0 && !location->owes_sweep)
+        r->result->erased = erased;
     return err;
 }
 
@@ -519,8 +575,11 @@ static int prepare(struct exporter *r, bool *changed)
     struct iceberg_state *state = &r->location.state;
     const uint32_t before = state->snapshot_count;
     int err = repair(r, changed);
+    const bool has_recorded = err == 0 && record_erasure(r);
 
     *changed |= r->location.needs_commit;
+    if (err == 0 && !*changed)
+        err = add_erasure(r, changed);
     if (err != 0 || (!*changed && (err = add_next_snapshot(r)) != 0))
         return err;
     const uint64_t now_us = clock_wall_us(clock_system());
@@ -539,6 +598,7 @@ static int prepare(struct exporter *r, bool *changed)
     *changed |= lake_catalog_claim(r->catalog, state);
     *changed |= set_tags(r);
     *changed |= release_saved(r);
+    *changed |= record_erasure(r) || has_recorded;
     *changed |= iceberg_expire(state, now_us, keep_us(r));
     state->updated_us = MAX(MAX(state->updated_us, state->current.time_us), now_us);
     return 0;
@@ -574,6 +634,7 @@ static int report(struct exporter *r)
         return err;
     result->number = state->self.number;
     result->version = state->current.version;
+    result->erased = MIN(r->round->erased, lake_erasure_progress(state));
     result->used_percent = r->location.used_percent;
     result->due_us = iceberg_next_expiry(state, keep_us(r));
     if (r->round->kept != 0 && r->round->kept != state->current.version) {
@@ -691,6 +752,8 @@ static int run_commits(struct exporter *r)
         else
             break;
     }
+    if (err == 0)
+        err = confirm_erasure(r);
     r->result->owes_sweep = location->owes_sweep;
     return err;
 }

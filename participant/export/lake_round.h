@@ -25,6 +25,7 @@ struct lake_result {
     uint64_t bytes_rewritten;                      /* the part that replaced changed files */
     uint64_t table_rows, table_bytes, table_files; /* of the current snapshot */
     uint8_t used_percent;                          /* see struct lake_location */
+    version_t erased;                              /* see lake_erasure.h */
     /* Wall clock: when a round has work even if the table does not change; 0 for never. */
     uint64_t due_us;
     bool owes_sweep; /* a round should follow soon even if the table does not change */
@@ -52,6 +53,10 @@ struct lake_round {
     struct lake_catalog_options catalog;
     bool omits_hint; /* the location must not look current; see lake_hint.h */
     bool is_dropped; /* the table is read from the recycle bin, by its id */
+
+    bool has_erasure_deadline;
+    version_t erase_until; /* files must lose what was deleted up to this version */
+    version_t erased;      /* the job's last recorded result */
 
     uint64_t keep_seconds; /* for how long a snapshot stays after it has been superseded */
     uint64_t file_rows;    /* 0 for the default */

@@ -13,6 +13,7 @@
 #include "common/codec/msgpack.h"
 #include "formats/iceberg/iceberg_metadata.h"
 #include "formats/iceberg/iceberg_schema.h"
+#include "participant/export/lake_erasure.h"
 #include "participant/export/lake_partition.h"
 
 /* ---- Partitions that are gone ----
@@ -378,11 +379,30 @@ static int update_partitions(struct lake_work *w, const char *cause)
             err = lake_partition_repair_kept(w, &contents->partitions[i]);
     add_partitions(contents, map);
     for (uint32_t i = 0; i < map->count && err == 0; i++)
-        err = lake_partition_update(
-            w, &map->list[i], iceberg_find_partition(contents, map->list[i].id), cause != NULL);
+        err = lake_partition_update(w, &map->list[i],
+                                    iceberg_find_partition(contents, map->list[i].id),
+                                    cause != NULL || w->erases_all);
     for (uint32_t i = 0; i < contents->partition_count && err == 0; i++)
         if (contents->partitions[i].kept && step->point->schema.key_model != KEY_DUPLICATE)
             err = check_overlap(step, &contents->partitions[i]);
+    return err;
+}
+
+/* Applies all delete files, if the step erases. */
+static int finish_erasure(struct lake_work *w)
+{
+    struct iceberg_contents *contents = w->step->contents;
+    int err = 0;
+
+    if (w->step->erase_mode == LAKE_NO_ERASURE)
+        return 0;
+    for (uint32_t i = 0; i < contents->partition_count && err == 0; i++)
+        err = lake_partition_apply_deletes(w, &contents->partitions[i]);
+    if (w->erases_all) {
+        /* Only kept partitions still have former fields, and each lists its own. */
+        contents->former_count = 0;
+        contents->erased = contents->version;
+    }
     return err;
 }
 
@@ -515,8 +535,11 @@ int lake_step_run(struct lake_step *step)
     TG_CHECK(point->version >= contents->version && point->schema.ttl.seconds == 0);
     TG_CHECK(changes == NULL ||
              (changes->after == contents->version && changes->version == point->version));
-    struct lake_work *w = open_work(step, point->version, point->time_us);
+    const uint64_t id_base = step->erase_mode == LAKE_ERASE_AS_MERGE ? ICEBERG_MERGE_BASE : 0;
+    struct lake_work *w = open_work(step, id_base + point->version, point->time_us);
     w->files.has_keys = point->schema.key_model != KEY_DUPLICATE;
+    w->erases_all =
+        step->erase_mode != LAKE_NO_ERASURE && lake_erasure_needs_rewrite(&step->location->state);
     w->only_loads = changes != NULL;
     for (uint32_t i = 0; changes != NULL && i < changes->version_count; i++) {
         w->only_loads &=
@@ -533,7 +556,7 @@ int lake_step_run(struct lake_step *step)
     for (uint32_t i = 0; i < contents->field_count; i++)
         w->ids[i] = contents->fields[i].column;
     if (err == 0 && (err = lake_files_open(&w->files)) == 0 &&
-        (err = update_partitions(w, cause)) == 0) {
+        (err = update_partitions(w, cause)) == 0 && (err = finish_erasure(w)) == 0) {
         remove_empty_partitions(contents);
         contents->version = point->version;
         contents->time_us = point->time_us;

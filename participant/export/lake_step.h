@@ -7,6 +7,13 @@
 #include "participant/export/lake_checkpoint.h"
 #include "participant/export/lake_round.h"
 
+/* A step that erases stays at the exported version, and removes the dead values from its files. */
+enum lake_erase_mode {
+    LAKE_NO_ERASURE,
+    LAKE_ERASE_AS_MERGE, /* in a merge snapshot */
+    LAKE_ERASE_IN_PLACE  /* in a snapshot that is to replace that of the version */
+};
+
 /* The pointers are borrowed. */
 struct lake_step {
     const struct lake_round *round;
@@ -17,6 +24,7 @@ struct lake_step {
     bool skips_changes;                         /* they are gone, and may have dropped partitions */
     struct lake_checkpoint *checkpoint;         /* NULL if the step uses and writes none */
     struct lake_result *result;                 /* what is written is added to its counts */
+    enum lake_erase_mode erase_mode;
     struct tg_errmsg *msg;
     struct iceberg_snapshot snapshot; /* the result */
     bool has_read_failed;             /* the error is from reading the table */

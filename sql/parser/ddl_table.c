@@ -59,6 +59,17 @@ static void set_clustering(struct sql_lexer *lexer, struct statement *stmt, cons
             parse_count(lexer, "clustering_loads, unless auto or off,", value, 1);
 }
 
+static void set_erasure(struct sql_lexer *lexer, struct statement *stmt, const char *value)
+{
+    uint64_t seconds = 0;
+
+    if (!ascii_parse_uint(value, 0, UINT32_MAX, &seconds))
+        sql_lexer_fail_at(lexer, TG_INVALID,
+                          "erasure_seconds must be from 1 to %u, or 0 for no deadline", UINT32_MAX);
+    stmt->has_erasure = true;
+    stmt->erasure_seconds = (uint32_t)seconds;
+}
+
 static void set_sequence(struct sql_lexer *lexer, struct statement *stmt, const char *column)
 {
     int index = schema_find(&stmt->schema, column, strlen(column));
@@ -96,6 +107,8 @@ static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const
         set_clustering(lexer, stmt, value);
     } else if (strcasecmp(name, "retention_versions") == 0) {
         stmt->retention_versions = parse_count(lexer, name, value, 1);
+    } else if (strcasecmp(name, "erasure_seconds") == 0) {
+        set_erasure(lexer, stmt, value);
     } else if (strcasecmp(name, "exact") == 0) {
         set_exact(lexer, stmt, value);
     } else if (ddl_tuning_is_property(name)) {
@@ -128,8 +141,8 @@ static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const
         return sql_lexer_fail_at(
             lexer, TG_UNSUPPORTED,
             "property '%s' cannot be changed; ALTER TABLE sets bloom_filter_columns, "
-            "clustering_loads, exact, replication_num, retention_seconds, retention_versions, "
-            "row_ttl.* and dynamic_partition.*",
+            "clustering_loads, erasure_seconds, exact, replication_num, retention_seconds, "
+            "retention_versions, row_ttl.* and dynamic_partition.*",
             name);
     } else if (strcasecmp(name, "write_quorum") == 0) {
         if (strcasecmp(value, "majority") != 0 && strcasecmp(value, "all") != 0)

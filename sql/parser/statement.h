@@ -125,6 +125,8 @@ struct statement {
     size_t definitions_at; /* ADD PARTITION: offset of the text that is not parsed yet */
     bool has_retention_seconds;
     uint64_t retention_seconds;
+    bool has_erasure;
+    uint32_t erasure_seconds;
     bool has_clustering;
     uint64_t clustering_loads;   /* 0 = auto, UINT64_MAX = off */
     uint64_t retention_versions; /* 0 = not given */

@@ -68,6 +68,7 @@ PAGES = {
     "docs/guide/change-feed.md": [],
     "docs/guide/clustering.md": [],
     "docs/guide/commits.md": [],
+    "docs/guide/erasure.md": [],
     "docs/guide/export.md": [],
     "docs/guide/indexes.md": [],
     "docs/guide/key-models.md": [],

@@ -157,6 +157,20 @@ def catalog():
         yield server
 
 
+@pytest.mark.long
+def test_catalog_follows_an_erasure(shared, catalog):
+    export = catalog.export(shared, "erased")
+    export.properties["write_mode"] = "merge-on-read"
+    export.insert(range(3, 16))
+    catalog.check(export.start())
+    export.sql("DELETE FROM @ WHERE k = 7")
+    assert catalog.check(export).deletes(3)
+    export.sql("ALTER TABLE @ SET ('erasure_seconds' = '1')")
+    export.wait(lambda table: not table.deletes(3))
+    catalog.check(export)
+    export.sql("STOP EXPORT @")
+
+
 def refusal(export, statement):
     body = json.dumps({"stmt": statement.replace("@", export.name)})
     result = tide.request(export.c.address(), "POST", "/api/query/default_cluster/d", body).json()

@@ -36,9 +36,13 @@ def start(cluster, folder, **kwargs):
 
 
 @pytest.mark.long
-def test_random_history(cluster, tmp_path):
+@pytest.mark.parametrize("deadline", [0, pytest.param(1, marks=pytest.mark.slow)])
+def test_random_history(cluster, tmp_path, deadline):
     c = start(cluster, tmp_path, env=tide.small_knobs())
     histories = start_histories(functools.partial(Export, c), tide.seeded_random())
+    for history in histories if deadline else ():
+        history.export.sql(f"ALTER TABLE @ SET ('erasure_seconds' = '{deadline}')")
+        history.export.alter(keep_seconds=0)
     for left in reversed(range(tide.scale(3, 4, 60))):
         for history in histories:
             history.step()

@@ -314,6 +314,11 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
                                       .compact_action = next_action(tablet, report, ACTION_COMPACT),
                                       .clean_action = next_action(tablet, report, ACTION_CLEAN)};
 
+        order.has_erasure_deadline = retention->erasure.seconds > 0;
+        /* A repair could copy deleted rows back to a replica that has reported the clean. */
+        if (order.has_erasure_deadline &&
+            tablet->replicas[tablet_slot(tablet, message->node)].lagging)
+            order.clean_action = 0;
         if (trim_us != 0) /* an action's id is the time of its request */
             order.trim_mark =
                 next_trim_mark(state, tablet, report, MAX(trim_us, order.compact_action), &limits);

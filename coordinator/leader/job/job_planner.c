@@ -15,6 +15,7 @@
 #include "coordinator/leader/job/database_export.h"
 #include "coordinator/leader/job/export_withdrawal.h"
 #include "coordinator/machine/apply/exports.h"
+#include "coordinator/machine/state/erasure.h"
 #include "coordinator/machine/state/txn_access.h"
 
 enum {
@@ -291,7 +292,8 @@ static void finish_round(const struct job_view *view, struct job_planner *planne
     /* A task that failed early has left the hints as they were. */
     step.exported.has_alias |= job->lake.progress.has_alias;
     step.exported.is_withdrawn |= job->lake.progress.is_withdrawn && reply->outcome != TASK_DONE;
-    if (has_committed || export_hints_differ(&step.exported, &job->lake.progress))
+    if (export_progress_follows(&step.exported, &job->lake.progress) ||
+        export_hints_differ(&step.exported, &job->lake.progress))
         propose(view, planner, COMMAND_EXPORT_ADVANCE, step);
     if (reply->outcome != TASK_DONE) {
         fail_round(view, planner, reply);
@@ -765,13 +767,17 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
     const bool is_unchanged =
         planner->round.version == version && planner->round.savepoints == savepoints &&
         planner->round.name == name && planner->round.feature_level == view->state->feature_level;
-    if ((is_idle(view, planner) && is_unchanged) ||
+    const version_t erase_until = erasure_half_due(view->state, table, view->elapsed_ms);
+    const bool must_erase =
+        erase_until > MAX(job->lake.progress.erased, planner->round.erase_until);
+    if ((is_idle(view, planner) && is_unchanged && !must_erase) ||
         awaits_turn(planner, view->now_ms + (is_current ? CURRENT_EXPORT_DELAY_MS : 0)))
         return;
-    planner->round.is_check = planner->round.is_done && is_unchanged;
+    planner->round.is_check = planner->round.is_done && is_unchanged && !must_erase;
     planner->round.is_done = false;
     planner->round.version = version;
     planner->round.savepoints = savepoints;
+    planner->round.erase_until = erase_until;
     planner->round.feature_level = view->state->feature_level;
     planner->round.needs_recheck |= planner->round.name != name;
     planner->round.name = name;
@@ -784,7 +790,10 @@ static void plan_export(const struct job_view *view, struct job_planner *planner
     }
 
     start_round(view, planner, table,
-                (struct msg_task){.lake = job->lake, .work = planner->round.work});
+                (struct msg_task){.lake = job->lake,
+                                  .work = planner->round.work,
+                                  .erase_until = erase_until,
+                                  .has_erasure_deadline = retention->erasure.seconds > 0});
 }
 
 /* Withdraws the job's table, also while the job is paused. Then ends the job of a purged or excluded

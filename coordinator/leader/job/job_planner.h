@@ -73,6 +73,7 @@ struct job_planner {
         uint64_t savepoints;       /* a checksum */
         uint64_t name;             /* of a table job, likewise: a checksum */
         uint32_t feature_level;    /* likewise; a round after an upgrade updates the metadata */
+        version_t erase_until;     /* likewise; see erasure_half_due */
         enum export_work work;     /* of the last task */
         uint64_t late_until_ms;    /* until when a lost task may still write */
         bool needs_recheck;        /* see EXPORT_RECHECK_MS */

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "coordinator/machine/state/erasure.h"
 #include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/replica.h"
 
@@ -186,6 +187,27 @@ static bool is_done(const struct plan *plan, const struct table_action *action)
     return true;
 }
 
+/* Whether every replica has finished the clean, including those that is_done does not await. */
+static bool has_reached_all(const struct plan *plan, const struct table_action *action)
+{
+    for (uint32_t i = 0; i < plan->table->tablet_count; i++) {
+        const struct tablet *tablet = plan->table->tablets[i];
+
+        for (unsigned slot = 0; slot < tablet->replica_count && tablet_last_touched(tablet) > 0;
+             slot++) {
+            const struct replica *replica = &tablet->replicas[slot];
+            const struct replica_report *report =
+                replica_reports_find(&plan->view->health->reports, tablet->id, replica->node);
+            const bool has_cleaned =
+                !replica->lagging && report != NULL && replica_report_has_done(report, action);
+
+            if (replica->node != 0 && !has_cleaned)
+                return false;
+        }
+    }
+    return true;
+}
+
 static bool awaits_repair(const struct plan *plan, const struct table_action *action)
 {
     const struct table_retention *retention = &plan->table->retention;
@@ -216,6 +238,7 @@ static void plan_action(const struct plan *plan, const struct table_action *acti
             return;
         if (work != NULL)
             command.action.stats = work->requested[action->kind];
+        command.action.reached_all = action->scope.seq != 0 && has_reached_all(plan, action);
     } else if (!clean_action_may_start(plan->table, action) ||
                (action->kind == ACTION_CLEAN &&
                 (plan_begin(plan, action->horizon, action->id) || awaits_repair(plan, action) ||
@@ -223,6 +246,34 @@ static void plan_action(const struct plan *plan, const struct table_action *acti
         return;
     }
     plan->emit(plan->data, &command);
+}
+
+/* Requests the next action that the erasure deadline needs, if versions have expired since the last
+ * complete clean. */
+static void plan_erasure(const struct plan *plan)
+{
+    const struct table *table = plan->table;
+    const struct table_retention *retention = &table->retention;
+    const struct erasure *erasure = &retention->erasure;
+    const uint64_t rest_ms = erasure->seconds * UINT64_C(1000) / ERASURE_CLEANS_PER_DEADLINE;
+    bool is_due =
+        erasure->cleaned_ms == 0 || plan->view->elapsed_ms >= erasure->cleaned_ms + rest_ms;
+    struct command_action_request request = {
+        .table = table->id, .kind = ACTION_CLEAN, .automatic = true};
+
+    if (erasure->seconds == 0 || erasure->cleaned_seq == retention->issued.seq)
+        return;
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        const struct partition *partition = &table->partitions.list[i];
+
+        if (partition->dropped == 0 && erasure_needs_clustering(table, partition)) {
+            request.kind = ACTION_CLUSTERING;
+            is_due = true;
+        }
+    }
+    if (is_due && table_action_count(retention, request.kind) == 0)
+        plan->emit(plan->data,
+                   &(struct command){.type = COMMAND_ACTION_REQUEST, .action_request = request});
 }
 
 void clean_plan(const struct clean_view *view, const struct table *table, bool automatic,
@@ -240,4 +291,6 @@ void clean_plan(const struct clean_view *view, const struct table *table, bool a
     /* One clean at a time, or slow heartbeats would never catch up with the read epoch. */
     if (automatic && record_is_current)
         plan_begin(&plan, horizon_wanted(view->state, table, 0, view->elapsed_ms), 0);
+    if (automatic)
+        plan_erasure(&plan);
 }

@@ -282,6 +282,10 @@ PROBLEM(load_job_failed, WARNING, 0, "TidegateLoadJobFailed",
     "An error cancelled these jobs in the last hour.",
     "`SHOW LOAD FROM {db}`, `SHOW ALL ROUTINE LOAD` or `SHOW ALL EXPORT` has the reason.",
     "monitoring.md#tidegateloadjobfailed")
+PROBLEM(erasure_overdue, WARNING, 0, "TidegateErasureOverdue",
+    "These tables or their exports may still store data that was deleted more than erasure_seconds ago.",
+    "Remove the cause that is named with each table, unless you need the old data that it keeps. The erasure then continues by itself.",
+    "monitoring.md#tidegateerasureoverdue")
 PROBLEM(frequent_elections, WARNING, ALARM_FREQUENT_ELECTIONS, "TidegateFrequentElections",
     "The leader changed more than five times in 15 minutes. Each election delays commits.",
     "Give the coordinators their own disks or more CPU. On a slow network, raise election_timeout_ms.",

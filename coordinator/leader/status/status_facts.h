@@ -30,8 +30,9 @@ struct object_facts {
     struct table_health health;
     uint32_t near_limits; /* see limit_usage.h */
     bool has_one_replica, lacks_participants, in_recycle_bin;
-    bool is_overloaded;   /* its compaction backlog is at the limit */
-    bool is_at_txn_limit; /* its database admits no further transaction */
+    bool is_overloaded;      /* its compaction backlog is at the limit */
+    bool is_at_txn_limit;    /* its database admits no further transaction */
+    bool is_erasure_overdue; /* `detail` has the cause */
     /* Oversized tablets only, which also have a name. */
     uint32_t buckets; /* to recommend */
     char partition[NAME_BYTES];

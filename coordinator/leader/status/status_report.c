@@ -202,6 +202,7 @@ static void judge_object(struct report *report, const struct object_facts *objec
     else
         add_object_if(report, object->export_late_s > STATUS_EXPORT_LATE_S, PROBLEM_export_lagging,
                       object, NULL);
+    add_object_if(report, object->is_erasure_overdue, PROBLEM_erasure_overdue, object, NULL);
     add_object_if(report, object->has_failed, PROBLEM_load_job_failed, object, NULL);
 }
 

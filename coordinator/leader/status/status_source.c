@@ -15,6 +15,7 @@
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/leader/replica/repair_daemon.h"
 #include "coordinator/leader/replica/replace_plan.h"
+#include "coordinator/leader/status/erasure_status.h"
 #include "coordinator/leader/txn/backpressure.h"
 #include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/rebucket.h"
@@ -288,6 +289,20 @@ static void collect_tables(struct status_source *source, const struct state *sta
     }
 }
 
+static void collect_erasures(struct status_source *source, const struct state *state,
+                             uint64_t elapsed_ms, uint64_t now_ms)
+{
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
+        struct tg_errmsg why;
+
+        if (!erasure_is_overdue(state, table, elapsed_ms))
+            continue;
+        erasure_explain(state, source->context->health, table, elapsed_ms, now_ms, &why);
+        add_object(source, &state->catalog, table->db, table, NULL,
+                   (struct object_facts){.is_erasure_overdue = true, .detail = why.text});
+    }
+}
+
 static void collect_repairs(struct status_source *source, const struct state *state)
 {
     struct status_facts *facts = &source->facts;
@@ -546,6 +561,7 @@ const struct status_facts *status_source_facts(struct status_source *source)
     facts->near_limits = limit_usage_of_cluster(
         state, state_bytes(state), context->options.state_memory_max, (uint64_t[LIMIT_KINDS]){0});
     collect_tables(source, state, &sets, now_ms);
+    collect_erasures(source, state, consensus->ops->elapsed_ms(consensus), now_ms);
     collect_repairs(source, state);
     collect_replaceable(source, state, now_ms);
     collect_txns(source, state, consensus->ops->elapsed_ms(consensus));

@@ -141,12 +141,14 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(BOOL, all)
 
 /* Changes to a table's retention properties. The zero value changes nothing. */
-#define RETENTION_CHANGE_FIELDS(F) \
-    F(BOOL, has_seconds)           \
-    F(UINT(uint64_t), seconds)     \
-    F(UINT(uint64_t), versions)    \
-    F(ADDED(BOOL), has_clustering) \
-    F(ADDED(UINT(uint64_t)), clustering_loads)
+#define RETENTION_CHANGE_FIELDS(F)             \
+    F(BOOL, has_seconds)                       \
+    F(UINT(uint64_t), seconds)                 \
+    F(UINT(uint64_t), versions)                \
+    F(ADDED(BOOL), has_clustering)             \
+    F(ADDED(UINT(uint64_t)), clustering_loads) \
+    F(SINCE(4, BOOL), has_erasure)             \
+    F(SINCE(4, UINT(uint32_t)), erasure_seconds)
 RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
 
 #define COMMAND_ALTER_TABLE_FIELDS(F)             \
@@ -268,10 +270,11 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
     F(ADDED(BOOL), automatic)                                                                 \
     F(ADDED(RANGE(uint32_t, 0, BUCKETS_MAX)), buckets) /* ACTION_REBUCKET */
 
-#define COMMAND_ACTION_FIELDS(F) \
-    F(UINT(table_id), table)     \
-    F(UINT(uint64_t), id)        \
-    F(RECORD(instant_stats), stats) /* ACTION_END: the work of the replicas */
+#define COMMAND_ACTION_FIELDS(F)                                               \
+    F(UINT(table_id), table)                                                   \
+    F(UINT(uint64_t), id)                                                      \
+    F(RECORD(instant_stats), stats) /* ACTION_END: the work of the replicas */ \
+    F(SINCE(4, BOOL), reached_all)  /* ACTION_END of a clean with a scope: no replica missed it */
 
 /* Stages the next partition of the table's rebucketing, or ends the action. */
 #define COMMAND_REBUCKET_FIELDS(F) \

@@ -12,6 +12,7 @@
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/archive_table.h"
+#include "coordinator/machine/state/erasure.h"
 #include "coordinator/machine/state/replication.h"
 #include "coordinator/machine/state/views.h"
 
@@ -180,6 +181,8 @@ static void change_retention(struct table *table, const struct retention_change 
         table->retention.versions = change->versions;
     if (change->has_clustering)
         table->retention.clustering_loads = change->clustering_loads;
+    if (change->has_erasure)
+        erasure_set_deadline(table, change->erasure_seconds);
 }
 
 static struct table *build_table(const struct database *database,

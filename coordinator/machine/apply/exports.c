@@ -38,7 +38,7 @@ version_t export_held_version(const struct table *table, const struct job *job)
     return hold != NULL ? hold->version : table->visible;
 }
 
-static const struct job *export_with_hold(const struct state *state, const struct hold *hold)
+const struct job *export_with_hold(const struct state *state, const struct hold *hold)
 {
     uint64_t id = 0;
 
@@ -278,6 +278,12 @@ bool export_hints_differ(const struct export_progress *a, const struct export_pr
     return a->has_alias != b->has_alias || a->is_withdrawn != b->is_withdrawn;
 }
 
+bool export_progress_follows(const struct export_progress *round, const struct export_progress *old)
+{
+    return round->number > old->number ||
+           (round->number == old->number && round->erased > old->erased);
+}
+
 int apply_export_advance(struct state *state, const struct command_job_step *command,
                          struct apply_result *result)
 {
@@ -289,14 +295,15 @@ int apply_export_advance(struct state *state, const struct command_job_step *com
         return tg_fail(&result->msg, TG_STALE, "the job has changed or ended meanwhile");
     const struct table *table = catalog_stored_table(&state->catalog, job->targets[0].table);
     const struct export_progress old = job->lake.progress;
-    if (round->number <= old.number && export_hints_differ(round, &old)) {
+    const bool follows = export_progress_follows(round, &old);
+    if (!follows && export_hints_differ(round, &old)) {
         job->lake.progress.has_alias = round->has_alias;
         job->lake.progress.is_withdrawn = round->is_withdrawn;
         return 0;
     }
     const bool is_last_round = table != NULL && round->is_withdrawn;
-    if (!(table_is_live(table) || is_last_round) || round->number <= old.number ||
-        round->version < old.version || round->version > table->visible)
+    if (!(table_is_live(table) || is_last_round) || !follows || round->version < old.version ||
+        round->version > table->visible)
         return tg_fail(&result->msg, TG_STALE,
                        "metadata file %" PRIu64 " with version %" PRIu64
                        " does not follow the job's progress",

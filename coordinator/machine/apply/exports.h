@@ -41,6 +41,8 @@ bool export_may_retry(const struct job *job, const struct table *table);
 struct export_point export_next_set(const struct job *job);
 /* Whether an alias or a withdrawal distinguishes the two. Both can change without a commit. */
 bool export_hints_differ(const struct export_progress *a, const struct export_progress *b);
+/* The export that owns the hold, or NULL. */
+const struct job *export_with_hold(const struct state *state, const struct hold *hold);
 /* The version that the hold of a job on a live table keeps. */
 version_t export_held_version(const struct table *table, const struct job *job);
 /* Whether readers of our Iceberg catalog may be sent to the export's location. The owner chose that
@@ -51,6 +53,9 @@ bool export_is_trusted(const struct state *state, const struct job *job);
  * none, returns NULL and says why in `msg`, which may be NULL. */
 const struct job *export_of(const struct state *state, const struct table *table,
                             struct tg_errmsg *msg);
+/* Whether a round has committed, or has deleted erased files, since the progress `old`. */
+bool export_progress_follows(const struct export_progress *round,
+                             const struct export_progress *old);
 /* The highest use of a limit on files among the table's exports, in percent; 0 without exports. */
 uint32_t export_used_percent(const struct state *state, const struct table *table);
 /* TG_REFUSED if the table is exported and `draft` has a row TTL. */

@@ -12,6 +12,7 @@
 #include "coordinator/machine/apply/revert.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/users.h"
+#include "coordinator/machine/state/erasure.h"
 #include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/partitions.h"
 #include "coordinator/machine/state/table_schemas.h"
@@ -232,6 +233,17 @@ int apply_timeline_evict(struct state *state, const struct command_timeline_evic
     return 0;
 }
 
+/* Forgets the times of expired versions, except those that the erasure deadline still needs. */
+static void trim_times(const struct state *state, struct table *table)
+{
+    version_t first = table->retention.horizon;
+
+    if (table->retention.erasure.seconds > 0)
+        first = MIN(first, erasure_due(state, table, state->elapsed_ms));
+    if (first > table->times_dropped)
+        table->times_dropped += time_index_trim(&table->times, first - 1 - table->times_dropped);
+}
+
 /* `instant` is that of the requested clean, or NULL. */
 static void raise_horizon(struct state *state, struct table *table, version_t wanted,
                           struct instant *instant)
@@ -248,7 +260,7 @@ static void raise_horizon(struct state *state, struct table *table, version_t wa
     complete_savepoints(table, horizon);
     retention->horizon = horizon;
     TG_CHECK_INVARIANTS(table_retention_check(retention, table->visible));
-    table->times_dropped += time_index_trim(&table->times, horizon - 1 - table->times_dropped);
+    trim_times(state, table);
     table_forget_before(table, horizon);
     raise_read_epoch(state, table);
 }
@@ -314,6 +326,7 @@ int apply_clean_end(struct state *state, const struct command_clean_end *command
         return tg_fail(&result->msg, TG_STALE,
                        "retention record %" PRIu64 " of table %s is out of date",
                        command->record.seq, table->name);
+    const uint32_t expired_columns = retention_count_expired_columns(issued);
     retention_close(issued);
     TG_CHECK_MEMORY(retention_copy(issued, &command->record) == 0);
     if (state_has(state, FEATURE_LABEL_HISTORY))
@@ -323,6 +336,9 @@ int apply_clean_end(struct state *state, const struct command_clean_end *command
     partitions_remove_unused(state, table);
     revert_forget(table);
     table_expire_schemas(table);
+    if (table->retention.erasure.seconds > 0 &&
+        retention_count_expired_columns(issued) > expired_columns)
+        table->retention.erasure.column_expired = table->committed;
     return 0;
 }
 
@@ -407,12 +423,19 @@ int apply_action_request(struct state *state, const struct command_action_reques
     return 0;
 }
 
+static bool is_clean_with_deadline(const struct pending_action *pending)
+{
+    return pending->action->kind == ACTION_CLEAN && pending->table->retention.erasure.seconds > 0;
+}
+
 int apply_action_start(struct state *state, const struct command_action *command,
                        struct apply_result *result)
 {
     struct pending_action pending;
     if (!find_action(state, command->table, command->id, &pending, result))
         return TG_NOT_FOUND;
+    if (is_clean_with_deadline(&pending) && !pending.action->started)
+        pending.action->scope = erasure_scope(pending.table);
     pending.action->started = true;
     pending.instant->state = INSTANT_INFLIGHT;
     return 0;
@@ -424,6 +447,11 @@ int apply_action_end(struct state *state, const struct command_action *command,
     struct pending_action pending;
     if (!find_action(state, command->table, command->id, &pending, result))
         return TG_NOT_FOUND;
+    if (is_clean_with_deadline(&pending)) {
+        pending.table->retention.erasure.cleaned_ms = state->elapsed_ms;
+        if (command->reached_all)
+            erasure_confirm(pending.table, &pending.action->scope);
+    }
     uint64_t versions = pending.instant->stats.versions;
     pending.instant->stats = command->stats;
     pending.instant->stats.versions = versions;

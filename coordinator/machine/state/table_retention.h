@@ -105,6 +105,25 @@ enum copy_phase { COPY_ONCE, COPY_RUNNING, COPY_HOLDING, COPY_RESTING, COPY_WAIT
     F(ADDED(UINT(uint32_t)), restarts)
 RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
 
+/* The retention record that was issued when a clean started. */
+#define CLEAN_SCOPE_FIELDS(F)                                                           \
+    F(UINT(uint64_t), seq) /* 0 if the clean does not count for the erasure deadline */ \
+    F(UINT(version_t), horizon)                                                         \
+    F(UINT(version_t), oldest) /* the first version that the record keeps */
+RECORD_DECLARE(clean_scope, CLEAN_SCOPE_FIELDS);
+
+/* A table's erasure deadline, and how far its replicas have met it. See erasure.h. */
+#define ERASURE_FIELDS(F)                                                                       \
+    F(UINT(uint32_t), seconds) /* the table property; 0 for no deadline */                      \
+    F(UINT(version_t), erased)                                                                  \
+    /* `erased` rises to `pending` after a clean whose horizon is at least `pending_until`. */  \
+    F(UINT(version_t), pending)                                                                 \
+    F(UINT(version_t), pending_until)                                                           \
+    F(UINT(uint64_t), cleaned_ms)  /* elapsed time at the end of the last clean, or 0 */        \
+    F(UINT(uint64_t), cleaned_seq) /* the record of the last clean that reached all replicas */ \
+    F(UINT(version_t), column_expired) /* the latest version when a dropped column expired */
+RECORD_DECLARE(erasure, ERASURE_FIELDS);
+
 /* A requested compaction, clean, index build or clustering that has not completed. */
 #define TABLE_ACTION_FIELDS(F)                                                                  \
     F(UINT(uint64_t), id) /* the requested time of its instant */                               \
@@ -117,7 +136,8 @@ RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
     F(ADDED(UINT(version_t)), version)      /* the last version that the action covers */       \
     F(ADDED(BOOL), bulk_only)               /* ordinary merges follow, instead of a full one */ \
     F(ADDED(RANGE(uint32_t, 0, BUCKETS_MAX)), buckets)                                          \
-    F(ADDED(RECORD(rebucket)), copy)
+    F(ADDED(RECORD(rebucket)), copy)                                                            \
+    F(SINCE(4, RECORD(clean_scope)), scope)
 RECORD_DECLARE(table_action, TABLE_ACTION_FIELDS);
 
 /* The lists are owned, and in order of creation. */
@@ -138,7 +158,8 @@ RECORD_DECLARE(table_action, TABLE_ACTION_FIELDS);
     F(ADDED(UINT(uint64_t)), clustering_loads)                         /* the table property */   \
     F(ADDED(LIST(RECORD(revert), revert_count, REVERTS_MAX)), reverts) /* above issued.horizon */ \
     F(ADDED(RECORD(hidden_loads)), hidden)                                                        \
-    F(ADDED(RECORD(past_undos)), past_undos)
+    F(ADDED(RECORD(past_undos)), past_undos)                                                      \
+    F(SINCE(4, RECORD(erasure)), erasure)
 RECORD_DECLARE(table_retention, TABLE_RETENTION_FIELDS);
 
 /* Checks the invariants (base/invariant.h). `visible` is the table's latest version. A snapshot

@@ -41,6 +41,8 @@ static struct retention_change retention_of(const struct statement *stmt)
                                      .seconds = stmt->retention_seconds,
                                      .has_clustering = stmt->has_clustering,
                                      .clustering_loads = stmt->clustering_loads,
+                                     .has_erasure = stmt->has_erasure,
+                                     .erasure_seconds = stmt->erasure_seconds,
                                      .versions = stmt->retention_versions};
 }
 

@@ -45,6 +45,8 @@ uint32_t table_record_print(const struct table *table, struct buf *out)
                          .retention = {.has_seconds = true,
                                        .seconds = table->retention.seconds,
                                        .versions = table->retention.versions,
+                                       .has_erasure = table->retention.erasure.seconds > 0,
+                                       .erasure_seconds = table->retention.erasure.seconds,
                                        .has_clustering = true,
                                        .clustering_loads = table->retention.clustering_loads},
                          .partitions = partition_map_like(&table->partitions)}};

@@ -267,6 +267,8 @@ void table_text_print_properties(const struct table *table, struct buf *out)
                    table->retention.clustering_loads);
     buf_printf(out, ",\n\"retention_seconds\" = \"%" PRIu64 "\"", table->retention.seconds);
     buf_printf(out, ",\n\"retention_versions\" = \"%" PRIu64 "\"", table->retention.versions);
+    if (table->retention.erasure.seconds > 0)
+        buf_printf(out, ",\n\"erasure_seconds\" = \"%u\"", table->retention.erasure.seconds);
 }
 
 static void print_definition(const struct table *table, bool for_restore, bool mysql,

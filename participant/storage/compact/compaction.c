@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/knob.h"
+#include "participant/storage/compact/garbage.h"
 #include "participant/storage/compact/run_builder.h"
 #include "participant/storage/store/rowset_reader.h"
 #include "participant/storage/tablet/changelog.h"
@@ -643,6 +644,30 @@ static int merge_or_freeze(struct compaction *work, struct merge_plan plan)
 }
 
 /* ---- retention ---- */
+
+bool compaction_has_only_inserts(struct compaction *work)
+{
+    const struct manifest *manifest = work->state.manifest;
+    const struct run_group group = manifest_group(manifest, manifest->run_count - 1);
+    const uint32_t end = manifest_count_runs(manifest, manifest->retention.horizon);
+    struct inputs inputs = {.list = BUF_INIT};
+    bool is_candidate = manifest->keyed && end > group.begin &&
+                        end - group.begin <= MERGE_INPUT_RUNS_MAX &&
+                        !compaction_tail_has(&work->state, manifest->retention.horizon) &&
+                        garbage_of(manifest, group, group.begin, end).expired == 0;
+    uint64_t keys = 0;
+
+    for (uint32_t i = group.begin; i < end && is_candidate; i++) {
+        is_candidate = !manifest->runs[i].bulk;
+        add_part(&inputs, &manifest->runs[i].newest);
+    }
+    const struct run_build build = describe_build(work, &inputs, UINT64_MAX);
+    const bool is_counted = is_candidate && inputs.list.err == 0 &&
+                            run_count_survivors(&build, UINT64_MAX, UINT64_MAX, &keys, NULL) == 0;
+
+    buf_close(&inputs.list);
+    return is_counted && keys == build.rows;
+}
 
 int compaction_adopt(struct compaction *work, const struct retention *offered, version_t required)
 {

@@ -51,6 +51,10 @@ struct compaction {
 int compaction_flush(struct compaction *work);
 int compaction_merge(struct compaction *work, struct merge_plan plan);
 
+/* Reads the keys of the newest group's runs up to the horizon, and returns whether no key is in two
+ * of them. Row counts cannot tell that. Blocks, and returns false in any doubt or after an error. */
+bool compaction_has_only_inserts(struct compaction *work);
+
 /* compaction_flush in two steps, so that up to TABLET_COMMITS_MAX tablets of a store share one transaction. The
  * first builds the run and sets written_bytes. The second must follow, and sets each `err`. */
 void compaction_prepare_flush(struct compaction *work);

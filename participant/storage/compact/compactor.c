@@ -475,11 +475,31 @@ static void pack_changelog(struct compactor *c, struct tablet_work *tablet, stru
     visit->worked = true;
 }
 
+/* Returns true if it finds that a requested clean need not merge the newest runs. The regular cleans
+ * of an erasure deadline would otherwise rewrite a keyed tablet that only gets new keys. */
+static bool spare_inserts(struct compactor *c, struct tablet_work *tablet, struct compaction *work)
+{
+    const uint64_t seq = work->state.manifest->retention.seq;
+
+    if (!tablet->has_erasure_deadline || !clean_requested(tablet) || tablet->compared_seq == seq)
+        return false;
+    pthread_mutex_unlock(&c->lock);
+    const bool only_inserts = compaction_has_only_inserts(work);
+    pthread_mutex_lock(&c->lock);
+    tablet->compared_seq = seq;
+    tablet->only_inserts = only_inserts;
+    return only_inserts;
+}
+
 static void run_merge(struct compactor *c, struct tablet_work *tablet, struct compaction *work,
                       struct merge_plan plan)
 {
     version_t first = work->state.manifest->runs[plan.first].first;
 
+    if (plan.cleans && plan.garbage_bytes > 0 && spare_inserts(c, tablet, work)) {
+        tablet_state_close(&work->state);
+        return;
+    }
     pthread_mutex_unlock(&c->lock);
     int err = compaction_merge(work, plan);
     tablet_state_close(&work->state);
@@ -509,6 +529,8 @@ static struct merge_policy policy_of(const struct compactor *c, const struct tab
         .merge_runs = c->options.merge_runs,
         .history_rows = c->options.history_rows,
         .idle = tablet->flushed,
+        .only_inserts =
+            tablet->only_inserts && tablet->compared_seq == state->manifest->retention.seq,
         .thorough = clean_requested(tablet) && (flushed || tablet->backoff_ms[WORK_FLUSH] != 0),
         .compact =
             compaction_tail_has(state, tablet->compact_version) ? 0 : tablet->compact_version};
@@ -645,6 +667,9 @@ static void finish_orders(const struct compactor *c, struct tablet_work *tablet,
         tablet->report.compact_action = tablet->compact_action;
         tablet->compact_version = 0;
     }
+    /* Only clustering removes an expired column from bulk versions. */
+    if (tablet->has_erasure_deadline && merge_plan_clustering(manifest, policy).clusters)
+        return;
     if (policy->thorough && (manifest->retention.seq >= tablet->clean_seq || !is_usable(state)) &&
         !compaction_tail_has(state, manifest->retention.horizon) && !awaits_trim &&
         merge_plan_clean(manifest, policy).count == 0)
@@ -928,6 +953,9 @@ static void accept_order(struct compactor *c, const struct replica_order *order)
     if (order->clean_action > tablet->clean_action) {
         tablet->clean_action = order->clean_action;
         tablet->clean_seq = order->retention.seq;
+        tablet->has_erasure_deadline = order->has_erasure_deadline;
+        tablet->compared_seq = 0;
+        tablet->only_inserts = false;
     }
     compactor_activate(c, tablet);
 }

@@ -239,17 +239,8 @@ void garbage_report(const struct tablet_state *state, bool keyed, struct replica
         report_unmerged(state, report);
 }
 
-uint32_t garbage_count_columns(const struct retention *retention)
-{
-    uint32_t count = 0;
-
-    for (size_t i = 0; i < retention->expired_columns.len; i++)
-        count += (uint32_t)__builtin_popcount(retention->expired_columns.data[i]);
-    return count;
-}
-
 bool garbage_has_columns(const struct manifest *manifest, const struct run *run)
 {
     return run->newest.rows > 0 &&
-           run->expired_columns < garbage_count_columns(&manifest->retention);
+           run->expired_columns < retention_count_expired_columns(&manifest->retention);
 }

@@ -22,8 +22,6 @@ struct garbage garbage_of(const struct manifest *manifest, struct run_group grou
  * `keyed` is as in the manifest, which does not know it before the first flush. */
 void garbage_report(const struct tablet_state *state, bool keyed, struct replica_report *report);
 
-/* The number of expired columns. */
-uint32_t garbage_count_columns(const struct retention *retention);
 /* Whether the run may hold a column that has expired. Its size is unknown. */
 bool garbage_has_columns(const struct manifest *manifest, const struct run *run);
 

@@ -276,12 +276,21 @@ static struct merge_plan plan_pruning(const struct manifest *manifest,
                                .later_count = MIN(end - later, MERGE_INPUT_RUNS_MAX)};
 }
 
+/* Whether a thorough clean is known to find no rows to drop in the group. */
+static bool is_spared(const struct manifest *manifest, const struct merge_policy *policy,
+                      struct run_group group)
+{
+    return policy->only_inserts && group.end == manifest->run_count &&
+           garbage_of(manifest, group, group.begin, group.end).expired == 0;
+}
+
 static struct merge_plan clean_group(const struct manifest *manifest,
                                      const struct merge_policy *policy, struct run_group group)
 {
     version_t horizon = manifest->retention.horizon;
     /* A group that only savepoints read gains no more garbage to wait for. */
-    bool thorough = policy->thorough || group.top < horizon;
+    bool thorough =
+        (policy->thorough && !is_spared(manifest, policy, group)) || group.top < horizon;
 
     /* The horizon will soon pass an old group of a busy tablet, which frees it without a copy. */
     if (!thorough && !policy->idle && group.end < manifest->run_count)

@@ -18,6 +18,7 @@ struct merge_policy {
     uint64_t history_rows;
     bool idle;         /* merge more eagerly */
     bool thorough;     /* remove all garbage, however little */
+    bool only_inserts; /* no expired version of the newest group has replaced another run's row */
     bool small_only;   /* plan no large merge */
     version_t compact; /* merge the current runs up to this version into one */
     version_t after;   /* runs that start at or before this version are left alone */

@@ -10,7 +10,6 @@
 #include "common/base/memory_account.h"
 #include "common/catalog/row_key.h"
 #include "participant/storage/compact/block_copies.h"
-#include "participant/storage/compact/garbage.h"
 #include "participant/storage/compact/history_hash.h"
 #include "participant/storage/rowset/input_schema.h"
 #include "participant/storage/rowset/key_order.h"
@@ -137,7 +136,7 @@ static void plan_cleaning(struct builder *b)
 
     run->expired = run->last - run->first -
                    (retention_rank(retention, run->last) - retention_rank(retention, run->first));
-    run->expired_columns = garbage_count_columns(retention);
+    run->expired_columns = retention_count_expired_columns(retention);
     /* Tombstones may hide images in earlier runs, so only a base or a build that reads those runs can
      * drop them. With a sequence column, they also hide rows that are yet to be loaded. */
     bool purges = (run->base || b->build->with_earlier) && !b->schema.has_sequence &&

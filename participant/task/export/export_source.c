@@ -165,6 +165,9 @@ static int run_round(const struct export_resources *resources, struct task *task
                                .next_partition = order->next_partition,
                                .origin_count = order->origin_count,
                                .origins = order->origins,
+                               .has_erasure_deadline = order->has_erasure_deadline,
+                               .erase_until = order->erase_until,
+                               .erased = order->lake.progress.erased,
                                .catalog = {.job = order->job, .generation = order->generation},
                                .keep_seconds = order->lake.keep_seconds,
                                .file_rows = order->lake.file_rows,
@@ -201,6 +204,7 @@ static int run_round(const struct export_resources *resources, struct task *task
     free(tags);
     task->reply.exported = (struct export_progress){.number = result.number,
                                                     .version = result.version,
+                                                    .erased = result.erased,
                                                     .rows = result.table_rows,
                                                     .bytes = result.table_bytes,
                                                     .files = result.table_files,

@@ -165,6 +165,7 @@ static void expect_problems_of_objects(void)
     CASE(o->export_late_s = 3601, FINE " export_lagging");
     CASE((o->export_rewrites = true, o->export_late_s = 61), FINE " export_rewriting");
     CASE(o->has_failed = true, FINE " load_job_failed");
+    CASE(o->is_erasure_overdue = true, FINE " erasure_overdue");
 }
 
 static void test_every_problem_is_reported(void **state)

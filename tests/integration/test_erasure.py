@@ -1,0 +1,311 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The erasure deadline. The tests search the replicas' records and the export's files for a value."""
+
+import contextlib
+import itertools
+import re
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+import iceberg_table
+import tide
+from iceberg_table import pa, pq
+
+pytestmark = pytest.mark.parquet
+
+# Neither LZ4 nor a shared prefix shortens these. Both sort last, and so become bounds.
+SECRET, KEPT = "zQ7xW2pL9vR4", "yH3mB8sJ5cT1"
+DEADLINE = '"erasure_seconds" = "4", "retention_seconds" = "0"'
+BUSY_SECONDS = 12 * tide.TIME_FACTOR  # a busy table needs time for several cleans and rounds
+
+
+def start(cluster, *nodes, key="UNIQUE", properties=DEADLINE, rows=100, buckets=1):
+    """The key and the column v of one row are the secret."""
+    c = cluster(*nodes or (1, 1), coordinator=["clean_interval_ms=100"])
+    c.sql("CREATE DATABASE d")
+    c.sql(
+        f"CREATE TABLE d.t (k VARCHAR(20), v STRING, n INT) {key} KEY(k) "
+        f"DISTRIBUTED BY HASH(k) BUCKETS {buckets} PROPERTIES ({properties})"
+    )
+    c.load_ok("t", "".join(f"{k}\t{k}\t0\n" for k in [*range(rows), KEPT, SECRET]))
+    return c
+
+
+def export(c, table="t", **properties):
+    properties = {"interval": 1, "keep_seconds": 1, "write_mode": "merge-on-read"} | properties
+    text = ", ".join(f"'{name}' = '{value}'" for name, value in properties.items())
+    folder = "lake" if table == "DATABASE" else "lake/t"
+    c.sql(f"CREATE EXPORT d.e ON {table} TO '{c.folder}/exports/{folder}' PROPERTIES ({text})")
+    tide.wait_until("the table is exported", lambda: "metadata/version-hint.text" in objects(c))
+
+
+def objects(c):
+    top = Path(c.folder, "exports/lake/t")
+    while True:
+        with contextlib.suppress(FileNotFoundError):
+            names = sorted(top.glob("*/*"))
+            found = {str(path.relative_to(top)): path.read_bytes() for path in names}
+            if names == sorted(top.glob("*/*")):
+                return found
+
+
+def in_lake(c, value=SECRET):
+    def has_value(name, data):
+        with contextlib.suppress(pa.ArrowInvalid):  # it is being written
+            if name.endswith(".parquet"):
+                data += repr(pq.ParquetFile(pa.BufferReader(data)).read().to_pydict()).encode()
+        return value.encode() in data
+
+    return [name for name, data in objects(c).items() if has_value(name, data)]
+
+
+def in_replicas(c, value=SECRET):
+    """The LMDB files whose live records or packs have the value."""
+
+    def has_value(path):
+        dump = subprocess.run(["mdb_dump", "-a", path.parent], capture_output=True, check=True)
+        for line in re.findall(r"^ (\w+)$", dump.stdout.decode(), re.M):
+            record = bytes.fromhex(line)
+            if (frame := record.find(b"\x28\xb5\x2f\xfd")) >= 0:
+                with contextlib.suppress(OSError):
+                    record += pa.input_stream(pa.py_buffer(record[frame:]), "zstd").read()
+            if value.encode() in record:
+                return True
+        return False
+
+    return [f for p in c.participants for f in Path(p.data).rglob("data.mdb") if has_value(f)]
+
+
+def causes(c):
+    problems = {p["name"]: p for p in c.status("/api/status")["problems"]}
+    return {t["table"]: t["detail"] for t in problems.get("erasure_overdue", {}).get("tables", [])}
+
+
+def wait_cause(c, **expected):
+    with contextlib.suppress(tide.Timeout):
+        return tide.wait_until("the status has the cause", lambda: causes(c) == expected)
+    assert causes(c) == expected
+
+
+def wait_erased(c, value=SECRET, rows=None):
+    """Sets the deadline, and waits until that has passed and is met. Keeps loading `rows`, if any."""
+    seconds = BUSY_SECONDS if rows else 4
+    c.sql(f'ALTER TABLE d.t SET ("erasure_seconds" = "{seconds}")')
+    due = time.monotonic() + seconds
+
+    def is_erased():
+        if rows:
+            c.load_ok("t", next(rows))
+        if time.monotonic() < due or causes(c):
+            return False
+        return not in_lake(c, value) and not in_replicas(c, value)
+
+    tide.wait_until("the value is erased", is_erased, every=0.2)
+    assert in_replicas(c, KEPT)
+
+
+def wait_equal(c):
+    def is_equal():
+        lake = iceberg_table.Table(objects(c))
+        rows = sorted(repr(tuple(row)) for row in c.sql("SELECT * FROM d.t")["data"])
+        return lake.read(lake.current)[1] == rows
+
+    tide.wait_until("the lake equals the table", is_equal)
+
+
+def delete(c, table="t"):
+    c.sql(f"DELETE FROM d.{table} WHERE k = '{SECRET}'")
+
+
+def test_property(cluster):
+    c = start(cluster)
+
+    def shown(table):
+        text = c.sql(f"SHOW CREATE TABLE {table}")["data"][0][1]
+        return re.findall(r'"erasure_seconds" = "(\d+)"', text)
+
+    c.sql("CREATE TABLE d.u LIKE d.t")
+    c.sql('ALTER TABLE d.t SET ("retention_versions" = "2")')
+    assert shown("d.t") == shown("d.u") == ["4"]
+    c.sql('ALTER TABLE d.u SET ("erasure_seconds" = "0")')
+    for value in "-1", "4294967296", "soon":
+        c.sql(f'ALTER TABLE d.u SET ("erasure_seconds" = "{value}")', fails=True)
+    tide.run("tidegate", "backup", "create", "-D", "d", f"{c.top}/backup", "--url", c.address())
+    c.sql("DROP DATABASE d FORCE")
+    tide.run("tidegate", "backup", "restore", "-D", "d", f"{c.top}/backup", "--url", c.address())
+    assert (shown("d.t"), shown("d.u")) == (["4"], [])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "key, mode, is_busy",
+    [
+        ("UNIQUE", "merge-on-read", False),
+        ("UNIQUE", "merge-on-read", True),
+        ("UNIQUE", "copy-on-write", False),
+        ("DUPLICATE", "merge-on-read", False),
+    ],
+)
+def test_deleted_row(cluster, key, mode, is_busy):
+    c = start(cluster, key=key)
+    export(c, write_mode=mode, file_rows=40)
+    c.sql("COMPACT TABLE d.t")
+    assert in_replicas(c)
+    assert {Path(name).suffix for name in in_lake(c)} == {".parquet", ".avro", ".state"}
+    others = {name for name in objects(c) if name.startswith("data")} - set(in_lake(c))
+    delete(c)
+    wait_erased(c, rows=is_busy and (f"new\tv\t{n}\n" for n in itertools.count()))
+    wait_equal(c)
+    assert len(others) == 2 and others <= set(objects(c))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("key, is_busy", [("UNIQUE", True), ("DUPLICATE", False)])
+def test_dropped_column_and_a_later_deadline(cluster, key, is_busy):
+    c = start(cluster, key=key, properties='"retention_seconds" = "0"')
+    value = "xN6dF0gK3aU8"
+    c.load_ok("t", "".join(f"b{k}\t{k or value}\t0\n" for k in range(5000)))  # a bulk version
+    c.sql("COMPACT TABLE d.t")
+    export(c)
+    c.sql("ALTER TABLE d.t DROP COLUMN v")
+    wait_equal(c)
+    assert in_lake(c, value) and in_replicas(c, value)
+    wait_erased(c, value, is_busy and itertools.repeat("new\t1\n"))
+    wait_equal(c)
+
+
+@pytest.mark.long
+def test_overwritten_value_of_small_loads_in_a_database_export(cluster):
+    c = start(cluster, properties='"retention_seconds" = "3600"', buckets=4)
+    value = "xN6dF0gK3aU8"
+    for n in range(300):  # enough for shared blocks and packs
+        c.load_ok("t", "".join(f"{n}-{k}\t{n + k or value}\t0\n" for k in range(8)))
+    export(c, "DATABASE")
+    assert in_lake(c, value) and in_replicas(c, value)
+    c.sql("UPDATE d.t SET v = NULL WHERE k = '0-0'")
+    c.sql('ALTER TABLE d.t SET ("retention_seconds" = "0")')
+    wait_erased(c, value)
+    wait_equal(c)
+
+
+@pytest.mark.long
+def test_new_keys_cause_no_rewrite(cluster):
+    c = start(cluster, rows=20000)
+    export(c)
+    files = {name for name in objects(c) if name.startswith("data")}
+    c.sql("COMPACT TABLE d.t")
+
+    def has_one_version():
+        _, earliest, latest, *_ = c.sql("CLEAN TABLE d.t")["data"][0]
+        return earliest == latest
+
+    def written_by(row):
+        before = c.participants[0].metric("tidegate_compaction_written_bytes_total")
+        c.load_ok("t", row)
+        tide.wait_until("the export has released the old version", has_one_version)
+        c.sql("CLEAN TABLE d.t")
+        return c.participants[0].metric("tidegate_compaction_written_bytes_total") - before
+
+    assert 10 * written_by("new\tv\t1\n") < written_by("new\tv\t2\n")
+    wait_equal(c)
+    assert files <= set(objects(c))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("other", ["", "a" * 5000, "z" + "é" * 40, "zz" * 2500], ids=len)
+def test_bounds_of_a_copied_file(cluster, other):
+    """The reader checks every bound. Parquet has none for the longest of these values."""
+    c = start(cluster, properties='"erasure_seconds" = "0"', rows=70)
+    c.sql("UPDATE d.t SET v = NULL WHERE k < 'a'")
+    c.load_ok("t", f"x\t{other}\t0\n".encode())
+    export(c, write_mode="copy-on-write", file_rows=50, keep_seconds=0)
+    delete(c)
+    wait_equal(c)
+    tide.wait_until("no bound has the value", lambda: not in_lake(c))
+
+
+@pytest.mark.slow
+def test_obstacles_are_named_and_respected(cluster):
+    c = start(cluster, 3, 3)
+    export(c, keep_seconds=3600)
+    c.sql('ALTER TABLE d.t SET ("retention_seconds" = "3600", "retention_versions" = "2")')
+
+    def tool(*args):
+        tide.run("tidegate", *args, "--url", c.address())
+
+    tool("savepoint", "create", "d.t", "audit")
+    tool("hold", "create", "d.t", "feed")
+    c.sql("PAUSE EXPORT d.e")
+    delete(c)
+    wait_cause(c, t="savepoint audit")
+    assert c.leader().metric("tidegate_erasure_overdue_tables") == 1
+    tool("savepoint", "drop", "d.t", "audit")
+    wait_cause(c, t="export e is paused")
+    c.sql("RESUME EXPORT d.e")
+    wait_cause(c, t="hold feed")
+    tool("hold", "drop", "d.t", "feed")
+    wait_cause(c, t="retention_versions is 2")
+    c.sql('ALTER TABLE d.t SET ("retention_versions" = "1")')
+    wait_cause(c, t="retention_seconds is 3600")
+    assert SECRET in str(c.scan("t", "&version=1"))
+
+    c.participants[2].stop()
+    c.sql('ALTER TABLE d.t SET ("retention_seconds" = "0")')
+    c.sql("CLEAN TABLE d.t")
+    c.make_leader(c.follower())
+    wait_cause(c, t=f"participant {c.participants[2].id} is down")
+    assert in_replicas(c)
+    c.participants[2].start()
+    wait_cause(c, t="keep_seconds of export e is 3600")
+    tide.wait_until("replaced parts are deleted", lambda: not in_replicas(c))
+    assert SECRET in str(iceberg_table.Table(objects(c)).read(1))
+    tide.wait_until(
+        "the snapshot is replaced", lambda: not iceberg_table.Table(objects(c)).deletes(2)
+    )
+    assert any(name.endswith("-deletes.parquet") for name in objects(c))  # for running queries
+
+    c.sql("PAUSE EXPORT d.e")
+    c.sql("ALTER EXPORT d.e PROPERTIES ('keep_seconds' = '1')")
+    c.sql("RESUME EXPORT d.e")
+    wait_cause(c)
+    assert not in_lake(c)
+    wait_equal(c)
+
+
+@pytest.mark.long
+def test_hidden_rows_are_reported(cluster):
+    c = start(cluster, key="DUPLICATE")
+    for table in "dropped", "truncated":
+        c.sql(f"CREATE TABLE d.{table} LIKE d.t")
+        c.sql(f"INSERT INTO d.{table} SELECT * FROM d.t")
+    ttl = '"row_ttl.column" = "day", "row_ttl.seconds" = "1"'
+    c.sql(f"CREATE TABLE d.ttl (day DATE) DUPLICATE KEY(day) PROPERTIES ({DEADLINE}, {ttl})")
+    c.sql("INSERT INTO d.ttl VALUES ('2020-01-01')")
+    c.sql(
+        "CREATE TABLE d.parts (n INT, v STRING) DUPLICATE KEY(n) PARTITION BY LIST(n) "
+        f"(PARTITION a VALUES IN (1), PARTITION b VALUES IN (2)) PROPERTIES ({DEADLINE})"
+    )
+    c.sql(f"INSERT INTO d.parts VALUES (1, '{SECRET}'), (2, '{KEPT}')")
+    export(c, "parts", keep_dropped_partitions="true")
+    c.sql("ALTER TABLE d.parts DROP PARTITION a")
+    c.sql("DROP TABLE d.dropped")
+    c.sql("TRUNCATE TABLE d.truncated")
+    c.sql('ALTER TABLE d.t SET ("retention_seconds" = "3600")')
+    c.load_ok("t", "bad\tv\t1\n")
+    c.sql("REVERT TABLE d.t VERSION 2")
+    wait_cause(
+        c,
+        t="the revert of version 2 only hides its rows",
+        dropped="the table is in the recycle bin",
+        ttl="the row TTL only hides rows",
+        parts="partition a is in the recycle bin",
+    )
+    c.sql("DROP TABLE d.t")
+    c.sql("DROP TABLE d.ttl")
+    c.sql("PURGE CATALOG RECYCLE BIN")
+    wait_cause(c, parts="export e keeps dropped partitions")
+    tide.wait_until("the replicas are erased", lambda: not in_replicas(c))
+    assert in_lake(c)
