@@ -72,9 +72,13 @@ static const char *file_of(const char *name)
     return strchr(name, '/') + 1;
 }
 
+/* Names the object in an error. Callers take TG_CONFLICT for another writer's object, which only a
+ * create can show. For any other request, the server has reported a temporary conflict. */
 static int explain(struct object_store *s, int err, const char *verb, const char *name,
                    struct tg_errmsg *msg)
 {
+    if (err == TG_CONFLICT && strcmp(verb, "create") != 0)
+        err = TG_UNREACHABLE;
     return err == 0 ? 0 : tg_wrap(msg, err, "could not %s \"%s\"", verb, url_of(s, name));
 }
 

@@ -43,6 +43,25 @@ def test_commit_waits_for_uploads_of_several_partitions(cluster, tmp_path):
         assert not any(name.endswith(".json") for name in export.objects())
 
 
+@pytest.mark.parametrize("status", [404, 409])
+def test_failed_upload_is_retried(cluster, tmp_path, status):
+    """For other requests, these statuses mean a lost file, or another program's commit."""
+    endings = [".parquet", ".state", "version-hint.text"]
+
+    def fail_once(request):
+        if request.command == "PUT" and endings and request.key.endswith(endings[0]):
+            endings.pop(0)
+            request.fail(status, "Unusual")
+
+    with ObjectServer() as server:
+        export = Export(start(cluster, tmp_path), "t", "(k INT, v INT) UNIQUE KEY(k)", server)
+        export.insert(range(96))
+        server.hook = fail_once
+        export.start()
+        wait_until("all have failed", lambda: not endings or export.job()["State"] != "RUNNING")
+        export.check()
+
+
 def start_with_script(cluster, folder, script, memory):
     """Starts an export of six files, whose converters first run a shell script in `folder`."""
     programs = folder / "bin"
