@@ -7,6 +7,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/catalog/copy_name.h"
 
 static bool has_url(void *record)
 {
@@ -78,16 +79,30 @@ bool job_is_positioned(const struct job *job)
     return job->cursor_count > 0;
 }
 
-bool job_excludes(const struct job *job, const char *table)
+static bool list_has(const char *list, const char *table)
 {
-    const char *list = job->lake.excluded;
     const size_t len = strlen(table);
 
     TG_CHECK(len > 0);
-    for (const char *at = list; at != NULL && (at = strstr(at, table)) != NULL; at++)
+    if (strchr(table, ',') != NULL) /* it would match two names */
+        return false;
+    for (const char *at = list; (at = strstr(at, table)) != NULL; at++)
         if ((at == list || at[-1] == ',') && (at[len] == '\0' || at[len] == ','))
             return true;
     return false;
+}
+
+bool job_excludes(const struct job *job, const char *table)
+{
+    const char *list = job->lake.excluded;
+    char original[NAME_BYTES];
+
+    if (list == NULL)
+        return false;
+    if (list_has(list, table))
+        return true;
+    /* A copy whose original is unknown may be that of an excluded table. */
+    return copy_name_parse(table, original) && (original[0] == '\0' || list_has(list, original));
 }
 
 bool job_has_envelope(const struct job *job)

@@ -10,8 +10,10 @@
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/random.h"
 #include "common/source/export_location.h"
@@ -186,32 +188,74 @@ int lake_database_folder(const struct object_store_options *options, table_id ta
     return err;
 }
 
+struct folder_search {
+    struct export_name *names; /* sorted */
+    bool *is_taken;            /* for each name: a table has the folder of that name */
+    uint32_t count;
+};
+
+static int compare_names(const void *left, const void *right)
+{
+    const struct export_name *a = left, *b = right;
+
+    return strcmp(a->name, b->name);
+}
+
+static int note_folder(void *data, const char *file)
+{
+    const struct folder_search *search = data;
+    const char *name = file + strlen(OWN_FOLDER "/");
+    struct export_name key = {0};
+    size_t len = 0;
+
+    while (is_plain(name[len]))
+        len++;
+    if (len == 0 || len >= sizeof key.name || strcmp(name + len, ".folder") != 0)
+        return 0;
+    memcpy(key.name, name, len);
+    const struct export_name *found =
+        bsearch(&key, search->names, search->count, sizeof key, compare_names);
+    if (found != NULL)
+        search->is_taken[found - search->names] = true;
+    return 0;
+}
+
+/* In a first export, thousands of the names have no folder yet, and all table jobs wait for this
+ * task. A listing saves a request for each of those names. */
 int lake_database_remove_hints(const struct object_store_options *options,
                                const struct export_name *names, uint32_t count,
                                struct tg_errmsg *msg)
 {
+    if (count == 0)
+        return 0;
+    struct folder_search search = {.names = tg_must_calloc(count, sizeof *names),
+                                   .is_taken = tg_must_calloc(count, sizeof(bool)),
+                                   .count = count};
     struct object_store *store = NULL;
     int err = object_store_open(options, &store, msg);
 
+    memcpy(search.names, names, count * sizeof *names);
+    qsort(search.names, count, sizeof *names, compare_names);
+    if (err == 0)
+        err = object_store_list(store, OWN_FOLDER "/", note_folder, &search, msg);
     for (uint32_t i = 0; i < count && err == 0; i++) {
-        const char *name = names[i].name;
+        const char *name = search.names[i].name;
         char file[TEXT_BYTES], owner[TEXT_BYTES];
-        size_t len = 0;
 
-        while (is_plain(name[len]))
-            len++;
-        if (len == 0 || name[len] != '\0') /* no folder is named after such a table */
+        if (!search.is_taken[i])
             continue;
         snprintf(file, sizeof file, OWN_FOLDER "/%s.folder", name);
         err = get_text(store, file, owner, msg);
         if (err == TG_NOT_FOUND)
             err = 0;
-        else if (err == 0 && strtoull(owner, NULL, 10) != names[i].table)
+        else if (err == 0 && strtoull(owner, NULL, 10) != search.names[i].table)
             err = lake_hint_remove(options, name, msg);
         if (err != 0)
             tg_wrap(msg, err, "could not withdraw folder %s, so readers may still get its old rows",
                     name);
     }
     object_store_close(store);
+    free(search.is_taken);
+    free(search.names);
     return err;
 }

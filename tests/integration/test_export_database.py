@@ -195,6 +195,30 @@ def test_excluded_tables(shared):
 
 
 @pytest.mark.long
+def test_copies_of_excluded_tables(shared):
+    """The mirror rebuilds a table under such a name."""
+    others = {"a,b": 0, "c_copy_1": 1, "a_copy_": 2, "a_copy_1x": 3, "_copy_1": 4}
+    copies = "a_copy_16384", "table_copy_16385"
+    DatabaseExport(shared, "copied", *others, *copies, exclude_tables="a,b").start().wait(**others)
+
+
+@pytest.mark.long
+def test_tables_without_a_folder_cost_no_requests(shared):
+    requested = []
+    with ObjectServer() as server:
+        server.hook = lambda request: requested.append(request.key)
+        keys = {"s3.endpoint": server.url, "s3.access_key": "a", "s3.secret_key": "b"}
+        export = DatabaseExport(shared, "sparse", "t", "absent", exclude_tables="absent", **keys)
+        export.location = "s3://b/sparse"
+        export.start()
+        wait_until("it is exported", lambda: "sparse/_tidegate/set.json" in server.objects)
+        export.sql("INSERT INTO t VALUES (1, 5)")
+        wait_until("the next set is made", lambda: int(export.jobs()["t"]["SetVersion"]) == 2)
+        export.sql("STOP EXPORT lake")
+    assert not [key for key in requested if "absent" in key]
+
+
+@pytest.mark.long
 def test_a_failed_table_stops_no_other(shared):
     export = DatabaseExport(shared, "failing", "a", "b").start()
     export.sql("ALTER TABLE b ADD COLUMN at DATETIME")
