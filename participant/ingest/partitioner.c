@@ -78,6 +78,9 @@ static struct slice key_of(struct partitioner *p, const struct row_batch *batch,
 static bool look_up(struct partitioner *p, const struct row_batch *batch)
 {
     const struct partition_entry *entry = NULL;
+    /* Only an overwrite of a DUPLICATE table gets kept ranges. A partition of late rows may cover
+     * such a range, but the new rows would be added to the kept ones instead of replacing them. */
+    const bool avoids_kept = p->plan->kept.count > 0 && p->plan->schema.key_model == KEY_DUPLICATE;
     bool complete = true;
 
     for (uint32_t i = 0; i < batch->count; i++) {
@@ -89,6 +92,8 @@ static bool look_up(struct partitioner *p, const struct row_batch *batch)
             slice_compare(key, entry->to) >= 0)
             entry = partition_index_find(&p->index, key);
         bool found = entry != NULL && (p->named == NULL || p->named[entry->partition]);
+        if (found && avoids_kept)
+            found = partition_index_find(&p->kept, key) == NULL;
         p->partitions[row] = found ? entry->partition : NO_PARTITION;
         complete &= found;
     }

@@ -67,6 +67,26 @@ def test_late_rows_are_appended(shared):
     assert values(export.wait()) == [1, 2]
 
 
+def test_overwrite_of_late_rows_does_not_add_to_the_kept_ones(shared):
+    export = start_monthly(shared, "backfilled", "DUPLICATE")
+    export.insert(["'2026-01-05'"], 2)
+    for clause in "", "PARTITION (*)", "PARTITION (p20260101000000)":
+        export.refuses(f"INSERT OVERWRITE TABLE @ {clause} VALUES ('2026-01-05', 1)", KEPT)
+    export.sql("CLUSTER TABLE @ BUCKETS 3")
+    export.sql("INSERT OVERWRITE TABLE @ PARTITION (*) VALUES ('2026-02-05', 3)")
+    assert values(export.wait()) == [1, 2, 3]
+
+
+def test_drop_does_not_fail_the_commit_of_a_finished_load(shared):
+    export = start_monthly(shared, "open", "DUPLICATE")
+    txn = shared.two_phase({"txn_operation": "begin", "label": "late"}, "d")["txn_id"]
+    shared.precommit("open", "2026-01-06\t2\n", {"txn_id": str(txn)})
+    export.refuses("ALTER TABLE @ DROP PARTITION p20260101000000", "has uncommitted rows")
+    shared.commit(txn)
+    drop_january(export)
+    assert values(export.wait()) == [1, 2]
+
+
 def test_files_of_repeated_drops_are_merged(shared):
     export = start_monthly(shared, "repeated", "DUPLICATE", file_rows=1000, keep_seconds=0)
     for value in range(2, 38):
@@ -173,15 +193,28 @@ def test_range_is_free_again_once_its_rows_are_removed(shared):
     assert_keys(export, 2)
 
 
+def start_database(c, name):
+    """The lake keeps a partition of `t` with the value 1, and `t` has the value 101."""
+    db = DatabaseExport(c, name, "plain", keep_dropped_partitions="true").start()
+    db.sql(
+        f"CREATE TABLE t (k INT, v INT) UNIQUE KEY(k) {PARTITIONED} DISTRIBUTED BY HASH(k) BUCKETS 1"
+    )
+    db.sql("INSERT INTO t VALUES (1, 1), (101, 101)")
+    db.sql("ALTER TABLE t DROP PARTITION p0")
+    return db
+
+
+def wait_values(db, *expected):
+    wait_until(
+        "t is in the set",
+        lambda: (j := db.jobs().get("t")) and j["SetVersion"] == j["LatestVersion"],
+    )
+    assert values(Table(read_folder(Path(db.location, "t")))) == list(expected)
+
+
 def test_database_keeps_partitions(shared):
     def insert(table, k):
         db.sql(f"INSERT INTO {table} VALUES ({k}, {k})")
-
-    def wait_values(*expected):
-        wait_until(
-            "t is in the set", lambda: (j := db.jobs()["t"])["SetVersion"] == j["LatestVersion"]
-        )
-        assert values(Table(read_folder(Path(db.location, "t")))) == list(expected)
 
     db = DatabaseExport(shared, "years", "plain", keep_dropped_partitions="true").start()
     db.wait(plain=0)
@@ -196,7 +229,7 @@ def test_database_keeps_partitions(shared):
         db.sql("ALTER TABLE t ADD COLUMN n INT DEFAULT '0'", fails=True)
     )
     db.sql("RESUME EXPORT lake")
-    wait_values(1)
+    wait_values(db, 1)
 
     db.sql("STOP EXPORT lake")
     for table in "t", "plain":
@@ -213,7 +246,39 @@ def test_database_keeps_partitions(shared):
     db.sql("PAUSE EXPORT lake")
     db.sql("ALTER EXPORT lake PROPERTIES ('skip_to_version' = '4')")
     db.sql("RESUME EXPORT lake")
-    wait_values(1, 101, 102, 201)
+    wait_values(db, 1, 101, 102, 201)
+
+
+def test_table_with_kept_partitions_is_replaced_only_by_force(shared):
+    db = start_database(shared, "rebuilt")
+    for statement in [
+        "ALTER TABLE t REPLACE WITH TABLE plain PROPERTIES ('swap' = 'false')",
+        "ALTER TABLE plain REPLACE WITH TABLE t",
+        "RENAME TABLE t TO old, plain TO t",
+    ]:
+        assert "export lake keeps" in db.sql(statement, fails=True)
+    db.sql("ALTER TABLE t REPLACE WITH TABLE plain FORCE")
+
+
+def test_kept_partitions_survive_a_withdrawal(shared):
+    def exclude(names):
+        db.sql("PAUSE EXPORT lake")
+        db.sql(f"ALTER EXPORT lake PROPERTIES ('exclude_tables' = '{names}')")
+        db.sql("RESUME EXPORT lake")
+
+    db = start_database(shared, "withdrawn")
+    db.sql("DROP TABLE t")
+    wait_until("the last round has begun", Path(db.location, "t/data").exists)
+    db.sql("RECOVER TABLE t")
+    wait_values(db, 1, 101)
+    exclude("t")
+    hint = Path(db.location, "t/metadata/version-hint.text")
+    wait_until("t is withdrawn", lambda: not hint.exists())
+    db.sql("INSERT INTO t VALUES (102, 102)")
+    db.sql("ALTER TABLE t DROP PARTITION p1")
+    exclude("")
+    wait_values(db, 1, 101, 102)
+    assert "a key twice" in db.sql(f"ALTER TABLE t ADD {RANGES[1]}", fails=True)
 
 
 def test_table_of_a_database_starts_once_its_ttl_is_removed(shared):

@@ -326,14 +326,14 @@ void kept_start(struct state *state, const struct job *job, bool is_upgraded)
 
 /* ---- Queries ---- */
 
-static const struct job *keeper_of(const struct state *state, const struct table *table)
+const struct job *kept_export(const struct state *state, const struct table *table)
 {
     return table->kept.location != 0 ? export_keeper(state, table, NULL) : NULL;
 }
 
 bool kept_has_rows(const struct state *state, const struct table *table)
 {
-    return keeper_of(state, table) != NULL && last_kept_drop(table, table->committed) != 0;
+    return kept_export(state, table) != NULL && last_kept_drop(table, table->committed) != 0;
 }
 
 /* The ranges that are kept if the table has the partitions that origins_at lists. */
@@ -343,7 +343,7 @@ static struct partition_ranges ranges_at(const struct state *state, const struct
     struct partition_ranges ranges = {0};
     struct origin_set live;
 
-    if (keeper_of(state, table) == NULL)
+    if (kept_export(state, table) == NULL)
         return ranges;
     origins_at(table, version, recovered, &live);
     ranges.list = tg_must_calloc(table->kept.range_count, sizeof *ranges.list);
@@ -390,7 +390,7 @@ int kept_check_partition(const struct state *state, const struct table *table,
                    "partition '%s' of table %s would overlap a dropped partition that export %s "
                    "keeps, so the lake could get a key twice; use RECOVER PARTITION on the dropped "
                    "one, or put the rows in another table",
-                   partition->name, table->name, keeper_of(state, table)->name);
+                   partition->name, table->name, kept_export(state, table)->name);
 }
 
 int kept_check_recover(const struct state *state, const struct table *table,
@@ -471,7 +471,7 @@ static int check_schema(const struct state *state, const struct table *table,
         [CONFLICT_NAME] = {"have another column with the name of", "choose another name"},
         [CONFLICT_TYPE] = {"cannot be read with that type of",
                            "add a new column of that type instead"}};
-    const struct job *keeper = keeper_of(state, table);
+    const struct job *keeper = kept_export(state, table);
 
     if (keeper == NULL)
         return 0;
@@ -518,6 +518,17 @@ int kept_check_restore(const struct state *state, const struct table *table, ver
             err = kept_check_partition(state, table, &ranges, &table->partitions.list[i], msg);
     record_close(partition_ranges_record, &ranges);
     return err != 0 ? tg_wrap(msg, err, "could not restore the table") : 0;
+}
+
+int kept_check_replace(const struct state *state, const struct table *table, struct tg_errmsg *msg)
+{
+    if (!kept_has_rows(state, table))
+        return 0;
+    return tg_fail(msg, TG_REFUSED,
+                   "could not replace table %s: export %s keeps its dropped partitions, which "
+                   "readers of the new table would not get; rename the table first, so that they "
+                   "stay readable under that name, or use REPLACE WITH TABLE ... FORCE",
+                   table->name, kept_export(state, table)->name);
 }
 
 int kept_check_disable(const struct state *state, const struct job *job, struct tg_errmsg *msg)

@@ -22,6 +22,8 @@ void kept_note_schema(struct table *table);
 
 /* ---- Queries ---- */
 
+/* An export or table job that keeps the table's dropped partitions, if those are recorded; or NULL. */
+const struct job *kept_export(const struct state *state, const struct table *table);
 /* Whether an export has, or is going to have, rows of partitions that the table lacks. */
 bool kept_has_rows(const struct state *state, const struct table *table);
 /* The ranges of those partitions. The caller closes the result with record_close. */
@@ -41,6 +43,8 @@ int kept_check_alter(const struct state *state, const struct table *table,
                      const struct schema *draft, struct tg_errmsg *msg);
 int kept_check_restore(const struct state *state, const struct table *table, version_t parent,
                        struct tg_errmsg *msg);
+/* Checks that another table can take the name of this one. */
+int kept_check_replace(const struct state *state, const struct table *table, struct tg_errmsg *msg);
 /* Checks that a job can stop keeping dropped partitions. Accepts a job of any kind. */
 int kept_check_disable(const struct state *state, const struct job *job, struct tg_errmsg *msg);
 

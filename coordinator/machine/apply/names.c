@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/machine/apply/jobs.h"
+#include "coordinator/machine/apply/kept_partitions.h"
 #include "coordinator/machine/state/dependents.h"
 
 struct name_change name_change_of(db_id db, uint64_t id, const char *from, const char *to)
@@ -134,6 +135,14 @@ int names_check(const struct state *state, const struct name_change *changes, ui
 
     for (struct dependent d = {0}; err == 0 && dependents_next(state, NULL, &d);)
         err = check_dependent(state, &index, &d, is_replace, msg);
+    for (uint32_t i = 0; err == 0 && i < count; i++) { /* table jobs are not dependents */
+        const struct name_change *change = &changes[i];
+        const struct table *table =
+            change->db != 0 ? catalog_live_table(&state->catalog, change->id) : NULL;
+
+        if (table != NULL && find_reuse(&index, table->db, table->name, table->id) != NULL)
+            err = kept_check_replace(state, table, msg);
+    }
     free(index.by_object);
     return err;
 }

@@ -17,7 +17,8 @@ struct name_change name_change_of_table(const struct table *table, const char *t
 
 /* TG_REFUSED if the changes drop the table of a precommitted load, give another object a name that
  * such a load used, or give the present name of a job's table to another. With `is_replace`, none
- * of the tables may have a precommitted load. */
+ * of the tables may have a precommitted load. A database export counts as the job of a table only
+ * if it keeps rows of that table's dropped partitions. */
 int names_check(const struct state *state, const struct name_change *changes, uint32_t count,
                 bool is_replace, struct tg_errmsg *msg);
 /* Adds the changes to the history, and suspends the jobs whose names went to other objects. time_us

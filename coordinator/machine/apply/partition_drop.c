@@ -32,7 +32,7 @@ static int replace(struct state *state, const struct command_partitions *command
                    struct apply_result *result)
 {
     bool named[PARTITIONS_MAX] = {0};
-    const struct txn *precommitted[PARTITIONS_MAX] = {0};
+    const struct txn *writers[PARTITIONS_MAX] = {0};
     bool any = false;
     struct table *table;
     int err = partitions_find_table(state, command, &table, result);
@@ -40,8 +40,9 @@ static int replace(struct state *state, const struct command_partitions *command
     if (err != 0)
         return err;
     struct partition_names names = {.map = &table->partitions};
+    /* Late rows are expected if an export keeps partitions, and their commit must not fail. */
     if (drop && !command->force)
-        partitions_open_txns(state, table, true, precommitted);
+        partitions_open_txns(state, table, kept_export(state, table) == NULL, writers);
     for (uint32_t i = 0; i < command->partitions.count; i++) {
         const struct partition *given = &command->partitions.list[i];
         const struct partition *partition = partition_names_find(&names, given->name);
@@ -52,8 +53,7 @@ static int replace(struct state *state, const struct command_partitions *command
                            given->name, table->name);
         }
         const struct dependent blocker = {
-            .kind = DEPENDENT_PRECOMMITTED,
-            .txn = (struct txn *)precommitted[partition - table->partitions.list]};
+            .txn = (struct txn *)writers[partition - table->partitions.list]};
         if (blocker.txn != NULL) {
             char failure[NAME_BYTES + 32];
 

@@ -48,6 +48,7 @@ int dependent_refuse(const struct state *state, const struct dependent *d, const
                        d->job->name, d->kind == DEPENDENT_EXPORT ? "exports" : "loads",
                        has_force ? ", or add FORCE" : "");
     const struct precommit_text text = precommit_describe(state, d->txn, state->acting_user);
-    return tg_fail(msg, TG_REFUSED, "%s: %s has precommitted rows in it; %s%s", failure, text.name,
-                   text.remedy, has_force ? " or add FORCE" : "");
+    return tg_fail(msg, TG_REFUSED, "%s: %s has %s rows in it; %s%s", failure, text.name,
+                   d->txn->state == TXN_PRECOMMITTED ? "precommitted" : "uncommitted", text.remedy,
+                   has_force ? " or add FORCE" : "");
 }

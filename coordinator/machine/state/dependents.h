@@ -31,7 +31,7 @@ struct dependent {
  * many tables makes one pass with NULL, which lists the dependents of all tables. */
 bool dependents_next(const struct state *state, const struct table *table, struct dependent *d);
 
-/* Returns TG_REFUSED for a job or a precommitted load of a live table. The message starts with
+/* Returns TG_REFUSED for a job or an uncommitted load of a live table. The message starts with
  * `failure`, names the dependent, and says how to end it, or to add FORCE if `has_force`. */
 int dependent_refuse(const struct state *state, const struct dependent *d, const char *failure,
                      bool has_force, struct tg_errmsg *msg);
