@@ -288,6 +288,8 @@ static void print_hive_type(json type, struct buf *out)
 
     if (slice_equal_str(name, "long"))
         buf_append_str(out, "bigint");
+    else if (slice_equal_str(name, "timestamptz"))
+        buf_append_str(out, "timestamp");
     else
         for (size_t i = 0; i < name.len; i++)
             buf_append(out, name.data + i, name.data[i] != ' ');

@@ -16,7 +16,7 @@ static const char OURS[] =
     "{'table-uuid':'u','location':'l','last-sequence-number':5,'current-schema-id':1,'schemas':["
     "{'schema-id':0,'fields':[{'name':'a','type':'decimal(9, 2)'}]},"
     "{'schema-id':1,'fields':[{'name':'b','type':{'type':'map','key':'long','value':"
-    "{'type':'struct','fields':[{'name':'c','type':{'type':'list','element':'int'}}]}}}]}],"
+    "{'type':'struct','fields':[{'name':'c','type':{'type':'list','element':'timestamptz'}}]}}}]}],"
     "'refs':{'main':{'snapshot-id':9}},'snapshots':["
     "{'snapshot-id':8,'sequence-number':4,'timestamp-ms':10,'schema-id':0,'manifest-list':'x'},"
     "{'snapshot-id':9,'sequence-number':5,'timestamp-ms':30,'schema-id':1,'manifest-list':'y'}]}";
@@ -84,7 +84,7 @@ static void test_glue_names_our_commit(void **state)
     expect("'VersionId':'7'");
     expect("'Description':'d'");
     expect("'metadata_location':'l/metadata/v5.metadata.json','team':'x'}");
-    expect("{'Name':'b','Type':'map<bigint,struct<c:array<int>>>',");
+    expect("{'Name':'b','Type':'map<bigint,struct<c:array<timestamp>>>',");
     assert_int_equal(update(true, GLUE_TABLE("l/metadata/v5")), 0);
     assert_int_equal(request.len, 0);
     assert_true(is_in_location(GLUE_TABLE("l/metadata/00001-a")));
