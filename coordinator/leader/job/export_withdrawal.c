@@ -9,6 +9,9 @@
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/state/txn_access.h"
 
+/* For how long the exports of a purged database, which no statement can stop, are retried. */
+enum { EXPORT_ORPHAN_MS = 3600000 };
+
 /* The live table with this name in the job's database, unless that is the job's own table. */
 static const struct table *other_table(const struct state *state, const struct job *job,
                                        const char *name)

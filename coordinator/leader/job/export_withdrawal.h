@@ -4,7 +4,7 @@
 #ifndef TG_COORDINATOR_LEADER_JOB_EXPORT_WITHDRAWAL_H
 #define TG_COORDINATOR_LEADER_JOB_EXPORT_WITHDRAWAL_H
 
-#include "coordinator/leader/job/job_planner.h"
+#include "coordinator/leader/job/job_task.h"
 
 /* Chooses the work of the next task of a table's export. A change makes that task due at once. */
 void export_update_work(const struct job_view *view, struct job_planner *planner);

@@ -13,6 +13,7 @@
 #include "common/base/log.h"
 #include "common/base/search.h"
 #include "common/proto/message.h"
+#include "coordinator/leader/job/export_planner.h"
 
 enum {
     CALL_MS = TASK_LEASE_MS / 2,

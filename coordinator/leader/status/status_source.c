@@ -12,6 +12,7 @@
 #include "common/base/check.h"
 #include "coordinator/leader/health/bucket_plan.h"
 #include "coordinator/leader/health/coordinator_verdict.h"
+#include "coordinator/leader/job/export_planner.h"
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/leader/replica/repair_daemon.h"
 #include "coordinator/leader/replica/replace_plan.h"

@@ -10,6 +10,7 @@
 #include "common/base/search.h"
 #include "common/base/time_text.h"
 #include "common/source/export_location.h"
+#include "coordinator/leader/job/export_planner.h"
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/state/txn_access.h"

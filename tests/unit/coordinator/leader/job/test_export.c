@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rounds of exports. */
+#include "coordinator/leader/job/export_planner.h"
 #include "coordinator/leader/status/limit_usage.h"
 #include "coordinator/leader/status/status_source.h"
 #include "tests/unit/coordinator/leader/job/job_fixture.h"
