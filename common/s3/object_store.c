@@ -387,6 +387,11 @@ const char *object_store_url(const struct object_store *s)
     return s->url;
 }
 
+bool object_store_is_folder(const struct object_store *s)
+{
+    return s->client == NULL;
+}
+
 int object_store_get(struct object_store *s, const char *name, size_t max, struct buf *out,
                      struct tg_errmsg *msg)
 {

@@ -34,6 +34,8 @@ int object_store_open(const struct object_store_options *options, struct object_
 void object_store_close(struct object_store *store);
 /* The location as a URL, without a final slash. */
 const char *object_store_url(const struct object_store *store);
+/* False for a store on S3. */
+bool object_store_is_folder(const struct object_store *store);
 
 /* Replaces the contents of `out`. Errors include TG_NOT_FOUND, and TG_TOO_LARGE beyond `max` bytes. */
 int object_store_get(struct object_store *store, const char *name, size_t max, struct buf *out,

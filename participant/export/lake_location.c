@@ -238,7 +238,7 @@ static int lacks_metadata(const struct lake_location *l, uint64_t number, struct
 }
 
 /* Sets the number of the state whose id is given. */
-static int note_state(void *data, const char *name)
+static int find_state_number(void *data, const char *name)
 {
     struct iceberg_object *wanted = data, object;
     enum iceberg_kind kind;
@@ -261,7 +261,7 @@ static int read_commit(struct lake_location *l, uint64_t number, struct tg_errms
         return err == TG_NOT_FOUND ? lacks_metadata(l, number, msg) : err;
     /* A program that commits to the table copies the id of our last state. */
     if (properties.commit != number) {
-        err = object_store_list(l->store, "metadata/", note_state, &state, msg);
+        err = object_store_list(l->store, "metadata/", find_state_number, &state, msg);
         l->first_foreign = MIN(state.number + 1, number);
     }
     if (err == 0 && (err = lake_location_read_state(l, state, msg)) == 0)
@@ -423,7 +423,7 @@ static int check_mounted(struct lake_location *l, uint64_t previous, struct tg_e
 {
     uint64_t newest;
 
-    if (!lake_location_is_folder(l) || previous == 0 || l->is_restarted)
+    if (!object_store_is_folder(l->store) || previous == 0 || l->is_restarted)
         return 0;
     const int err = find_newest(l, previous, &newest, msg);
     return err != 0 || newest >= previous ? err : lacks_metadata(l, previous, msg);
@@ -593,7 +593,7 @@ int lake_location_tidy(struct lake_location *l, bool thorough, struct tg_errmsg 
     FAILPOINT("export.hinted");
     if (err == 0)
         err = get_number(l, SWEPT, &swept, msg);
-    const bool is_cheap = lake_location_is_folder(l) &&
+    const bool is_cheap = object_store_is_folder(l->store) &&
                           l->needed.len <= SWEEP_ALWAYS_OBJECTS * sizeof(struct iceberg_object);
     const bool is_recent = swept != 0 && swept <= number && number - swept < SWEEP_COMMITS;
 

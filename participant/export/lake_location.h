@@ -70,11 +70,6 @@ static inline uint64_t lake_next_number(const struct lake_location *location)
     return location->state.self.number + 1;
 }
 
-static inline bool lake_location_is_folder(const struct lake_location *location)
-{
-    return object_store_url(location->store)[0] == 'f';
-}
-
 /* Makes the next step write the partition's manifests again. */
 void lake_location_retire_manifest(struct lake_location *location,
                                    struct iceberg_partition *partition);

@@ -48,11 +48,6 @@ static bool is_keyed(const struct lake_work *w)
 
 /* ---- Replacing files ---- */
 
-void lake_partition_retire_manifest(struct lake_step *step, struct iceberg_partition *p)
-{
-    lake_location_retire_manifest(step->location, p);
-}
-
 /* Retires the data file or its delete file. One that this step has written is simply left as garbage. */
 static void retire_file(struct lake_work *w, const struct iceberg_file *file,
                         enum iceberg_content content)
@@ -84,7 +79,7 @@ void lake_partition_replace(struct lake_work *w, struct iceberg_partition *p, ui
     TG_CHECK(w->files.encoder == NULL && w->files.ended == NULL);
     if (added == 0 && begin == end)
         return;
-    lake_partition_retire_manifest(step, p);
+    lake_location_retire_manifest(step->location, p);
     for (uint32_t i = begin; i < end; i++) {
         retire_file(w, &p->files[i], ICEBERG_ROWS);
         retire_file(w, &p->files[i], ICEBERG_POSITION_DELETES);
@@ -390,7 +385,7 @@ static int remove_rows(struct lake_work *w, struct iceberg_partition *p,
     } else if (err == 0 && (err = lake_files_add_deletes(&w->files, file, buf_slice(&deleted),
                                                          &deletes)) == 0) {
         TG_CHECK(deletes.rows == file->deletes.rows + count);
-        lake_partition_retire_manifest(w->step, p);
+        lake_location_retire_manifest(w->step->location, p);
         retire_file(w, file, ICEBERG_POSITION_DELETES);
         file->deletes = deletes;
         w->step->result->bytes_written += deletes.bytes;

@@ -34,7 +34,5 @@ int lake_partition_apply_deletes(struct lake_work *w, struct iceberg_partition *
 /* Replaces p->files[begin, end) with those that w->files has written. */
 void lake_partition_replace(struct lake_work *w, struct iceberg_partition *p, uint32_t begin,
                             uint32_t end);
-/* Makes the step write the partition's manifests again. */
-void lake_partition_retire_manifest(struct lake_step *step, struct iceberg_partition *p);
 
 #endif

@@ -49,7 +49,7 @@ static int find_traces(struct lake_location *l, struct traces *t, struct tg_errm
         return err;
     /* An emptied folder looks like one that is not mounted or not shared. Writing to such a folder
      * would start a second copy, and leave the readers' copy behind. */
-    if (lake_location_is_folder(l) && !t->has_known && MAX(t->newest, t->hint) < t->known)
+    if (object_store_is_folder(l->store) && !t->has_known && MAX(t->newest, t->hint) < t->known)
         return tg_fail(msg, TG_NOT_FOUND,
                        "\"%s\" has no file of commit %" PRIu64
                        ", which was written earlier; mount the same folder on all participants, or "

@@ -29,8 +29,8 @@ struct lake_result {
     /* Wall clock: when a round has work even if the table does not change; 0 for never. */
     uint64_t due_us;
     bool owes_sweep; /* a round should follow soon even if the table does not change */
-    struct tg_errmsg
-        loss; /* of rows that only the lake had, or empty; the round may still succeed */
+    /* Describes the loss of rows that only the lake had, or is empty. The round may succeed. */
+    struct tg_errmsg loss;
 };
 
 /* Everything is borrowed. */

@@ -271,8 +271,8 @@ static void combine_kept(struct lake_step *step)
             into = p;
             continue;
         }
-        lake_partition_retire_manifest(step, into);
-        lake_partition_retire_manifest(step, p);
+        lake_location_retire_manifest(step->location, into);
+        lake_location_retire_manifest(step->location, p);
         for (uint32_t i = 0; i < p->file_count; i++)
             *ICEBERG_APPEND(into->files, into->file_count) = p->files[i];
         p->file_count = 0;
@@ -306,7 +306,7 @@ static int update_kept(struct lake_work *w)
 static int check_columns(struct lake_step *step, struct iceberg_partition *kept, const char *cause)
 {
     if (cause != NULL) /* its bounds are in the types of the former schema */
-        lake_partition_retire_manifest(step, kept);
+        lake_location_retire_manifest(step->location, kept);
     if (kept->field_count > 0)
         cause = iceberg_schema_conflict(step->contents, &step->point->schema, kept);
     if (cause == NULL)

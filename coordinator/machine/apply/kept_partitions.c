@@ -331,7 +331,8 @@ const struct job *kept_export(const struct state *state, const struct table *tab
     return table->kept.location != 0 ? export_keeper(state, table, NULL) : NULL;
 }
 
-bool kept_has_rows(const struct state *state, const struct table *table)
+/* Whether an export has, or is going to have, rows of partitions that the table lacks. */
+static bool has_kept_rows(const struct state *state, const struct table *table)
 {
     return kept_export(state, table) != NULL && last_kept_drop(table, table->committed) != 0;
 }
@@ -522,7 +523,7 @@ int kept_check_restore(const struct state *state, const struct table *table, ver
 
 int kept_check_replace(const struct state *state, const struct table *table, struct tg_errmsg *msg)
 {
-    if (!kept_has_rows(state, table))
+    if (!has_kept_rows(state, table))
         return 0;
     return tg_fail(msg, TG_REFUSED,
                    "could not replace table %s: export %s keeps its dropped partitions, which "
@@ -535,7 +536,7 @@ int kept_check_disable(const struct state *state, const struct job *job, struct 
 {
     const struct table *table = partitioned_table(state, job);
 
-    if (table == NULL || !job->lake.keep_dropped_partitions || !kept_has_rows(state, table))
+    if (table == NULL || !job->lake.keep_dropped_partitions || !has_kept_rows(state, table))
         return 0;
     return tg_fail(msg, TG_REFUSED,
                    "could not alter export %s: it would delete the dropped partitions of table %s; "

@@ -24,9 +24,8 @@ void kept_note_schema(struct table *table);
 
 /* An export or table job that keeps the table's dropped partitions, if those are recorded; or NULL. */
 const struct job *kept_export(const struct state *state, const struct table *table);
-/* Whether an export has, or is going to have, rows of partitions that the table lacks. */
-bool kept_has_rows(const struct state *state, const struct table *table);
-/* The ranges of those partitions. The caller closes the result with record_close. */
+/* The ranges of the dropped partitions that an export has, or is going to have.
+ * The caller closes the result with record_close. */
 struct partition_ranges kept_ranges(const struct state *state, const struct table *table);
 /* The version that a table job must hold in order to keep dropped partitions. */
 version_t kept_needed_version(const struct table *table, const struct job *job);
