@@ -142,7 +142,7 @@ def load_file(export, path):
 
 def exported_version(export):
     job = export.job()
-    assert job["State"] == "RUNNING", job["Reason"]
+    assert job["State"] == "RUNNING" and not job["Reason"], job["Reason"]
     return int(job["Version"] or 0) if int(job["MetadataNumber"]) > 0 else 0
 
 
@@ -307,7 +307,7 @@ def follow(export, sizes):
 
     def is_exported():
         job = export.job()
-        assert job["State"] == "RUNNING", job["Reason"]
+        assert job["State"] == "RUNNING" and not job["Reason"], job["Reason"]
         for path in export.folder.glob("*/*"):
             with contextlib.suppress(FileNotFoundError):
                 sizes[path.name] = path.stat().st_size
