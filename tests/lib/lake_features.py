@@ -192,10 +192,11 @@ class LakeFeatures(Features):
         return dict(zip(names, result["data"][0])) if result["data"] else None
 
     def is_running(self, job):
-        """Resumes it otherwise. No fault may pause or cancel an export."""
+        """Resumes the job otherwise. No fault may pause or cancel it, or be a hard failure."""
         assert job is not None, "an export has ended"
         # While the table is dropped, Reason says so instead of who paused the export.
-        if job["State"] != "RUNNING" and "waits for RECOVER" not in job["Reason"]:
+        is_stopped_or_failing = job["State"] != "RUNNING" or job["Reason"]
+        if is_stopped_or_failing and "waits for RECOVER" not in job["Reason"]:
             assert job["Reason"].startswith("paused by user"), job
             self.sql(f"RESUME EXPORT {job['Name']}")
         return job["State"] == "RUNNING"
