@@ -121,13 +121,12 @@ static bool is_loss_accepted(const struct lake_location *l, const struct lake_ro
         count_lost(l, &state->saved[i], true, &loss);
     if (loss.files == 0 || (loss.code == round->accept_loss && loss.code != 0))
         return loss.files > 0;
-    tg_fail(
-        msg, TG_CORRUPT,
-        "the Iceberg table of %s.%s has lost %" PRIu64 " rows of dropped partitions in %" PRIu64
-        " files, such as %s of partition %s; restore the files, or give up those rows: pause the "
-        "export, run ALTER EXPORT ... PROPERTIES (\"accept_loss\" = \"%" PRIu64
-        "\"), and resume it",
-        round->db, round->table, loss.rows, loss.files, loss.file, loss.partition, loss.code);
+    tg_fail(msg, TG_CORRUPT,
+            "the Iceberg table of %s.%s has lost %" PRIu64 " rows of dropped partitions in %" PRIu64
+            " files, such as %s of partition %s; restore the files, run RECOVER PARTITION, or give "
+            "up those rows: pause the export, run ALTER EXPORT ... PROPERTIES (\"accept_loss\" = "
+            "\"%" PRIu64 "\"), and resume it",
+            round->db, round->table, loss.rows, loss.files, loss.file, loss.partition, loss.code);
     return false;
 }
 

@@ -615,7 +615,7 @@ static int check_owner(const struct exporter *r)
         if (state->current.partitions[i].kept && !r->round->keep_dropped_partitions)
             return tg_fail(r->msg, TG_CONFLICT,
                            "\"%s\" has the dropped partition %s, which this export would delete; "
-                           "let it keep dropped partitions too",
+                           "set its property \"keep_dropped_partitions\" = \"true\"",
                            url, state->current.partitions[i].name);
     return 0;
 }

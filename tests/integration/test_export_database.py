@@ -195,6 +195,20 @@ def test_excluded_tables(shared):
 
 
 @pytest.mark.long
+def test_misspelled_exclusions_are_refused(shared):
+    export = DatabaseExport(shared, "near", "ab", "b", "B").start()
+    create = f"CREATE EXPORT other ON DATABASE TO '{export.location}2'"
+    export.sql("PAUSE EXPORT lake")
+    for statement in create, "ALTER EXPORT lake":
+        for names in "AB", "near.ab,b", "abc, Near.Ab":
+            error = export.sql(f"{statement} PROPERTIES ('exclude_tables' = '{names}')", fails=True)
+            assert 'write "ab"' in error
+    export.sql("ALTER EXPORT lake PROPERTIES ('exclude_tables' = 'B, ABC, near_ab, LATER')")
+    export.create("later", 3)  # must not block other changes
+    export.sql("ALTER EXPORT lake PROPERTIES ('file_rows' = '1000')")
+
+
+@pytest.mark.long
 def test_copies_of_excluded_tables(shared):
     """The mirror rebuilds a table under such a name."""
     others = {"a,b": 0, "c_copy_1": 1, "a_copy_": 2, "a_copy_1x": 3, "_copy_1": 4}

@@ -143,6 +143,7 @@ def test_lost_rows_are_reported_until_they_are_given_up(shared):
         return re.search(r'"accept_loss" = "(\d+)"', error)[1]
 
     code = wait_error("lost 12 rows")
+    assert "RECOVER PARTITION" in export.job()["LastError"]
     export.sql("PAUSE EXPORT @")
     for name in table.files(4):
         if name.startswith("data/1-"):

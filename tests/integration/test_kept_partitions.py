@@ -260,6 +260,40 @@ def test_table_with_kept_partitions_is_replaced_only_by_force(shared):
     db.sql("ALTER TABLE t REPLACE WITH TABLE plain FORCE")
 
 
+def test_table_is_excluded_only_after_its_drops_are_exported(shared):
+    exclude = "ALTER EXPORT lake PROPERTIES ('exclude_tables' = '{}')".format
+    db = start_database(shared, "pending")
+    wait_values(db, 1, 101)
+    db.sql("PAUSE EXPORT lake")
+    db.sql("INSERT INTO t VALUES (102, 102)")
+    db.sql("ALTER TABLE t DROP PARTITION p1")
+    assert "could not exclude table t" in db.sql(exclude("t"), fails=True)
+    db.sql(exclude("plain"))
+    db.sql("RECOVER PARTITION p1 FROM t")
+    db.sql(exclude("t"))
+    db.sql(exclude(""))
+    db.sql("ALTER TABLE t DROP PARTITION p1")
+    db.sql("RESUME EXPORT lake")
+    wait_values(db, 1, 101, 102)
+    db.sql("PAUSE EXPORT lake")
+    db.sql(exclude("t"))
+
+
+def test_running_export_asks_for_a_pause(shared):
+    start_monthly(shared, "running", "UNIQUE").refuses(
+        "ALTER EXPORT @ PROPERTIES ('file_rows' = '1000')",
+        "Only supports modification of PAUSED jobs; run PAUSE EXPORT first",
+    )
+
+
+def test_new_export_names_the_property_that_it_lacks(shared):
+    export = start_monthly(shared, "lacking", "UNIQUE")
+    export.wait()
+    export.sql("STOP EXPORT @")
+    export.properties["keep_dropped_partitions"] = "false"
+    export.start().wait_paused("keep_dropped_partitions")
+
+
 def test_kept_partitions_survive_a_withdrawal(shared):
     def exclude(names):
         db.sql("PAUSE EXPORT lake")

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
@@ -259,6 +260,41 @@ int export_check_new(const struct state *state, const struct job *job, struct tg
                        "; drop old partitions instead",
                        table->name);
     return check_holds(table, 1, msg) != 0 ? TG_REFUSED : export_check_location(state, job, msg);
+}
+
+/* Whether an entry of exclude_tables is the table's name, if case and a prefix "db." are ignored. */
+static bool resembles(const char *entry, const struct database *db, const struct table *table)
+{
+    const size_t len = strlen(db->name);
+    const bool has_prefix = strncasecmp(entry, db->name, len) == 0 && entry[len] == '.';
+
+    return strcasecmp(entry, table->name) == 0 ||
+           (has_prefix && strcasecmp(entry + len + 1, table->name) == 0);
+}
+
+int export_check_excluded(const struct state *state, const struct job *job, const struct job *old,
+                          struct tg_errmsg *msg)
+{
+    const struct database *db = catalog_database_by_id(&state->catalog, job->db);
+    const char *list = job->lake.excluded;
+
+    if (list == NULL || db == NULL)
+        return 0;
+    for (size_t len; *(list += strspn(list, ",")) != '\0'; list += len) {
+        char entry[NAME_BYTES];
+
+        len = strcspn(list, ",");
+        snprintf(entry, sizeof entry, "%.*s", (int)len, list);
+        if (catalog_table(db, entry) != NULL || (old != NULL && job_excludes(old, entry)))
+            continue;
+        for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
+            if (resembles(entry, db, table))
+                return tg_fail(msg, TG_INVALID,
+                               "invalid 'exclude_tables' of export %s: \"%s\" names no table; "
+                               "write \"%s\", with exact case and without the database",
+                               job->name, entry, table->name);
+    }
+    return 0;
 }
 
 int export_check_schema(const struct state *state, const struct table *table,

@@ -7,6 +7,10 @@
 
 /* Checks the table and the location of a job that is about to be added. */
 int export_check_new(const struct state *state, const struct job *job, struct tg_errmsg *msg);
+/* TG_INVALID if an entry of exclude_tables misses a table only by its case or a prefix "db.". Skips
+ * the entries of `old`, which is the job before an ALTER, or NULL. Accepts a job of any kind. */
+int export_check_excluded(const struct state *state, const struct job *job, const struct job *old,
+                          struct tg_errmsg *msg);
 /* Checks the limits on jobs, holds and state size before a table gets `count` table jobs (its
  * parts of database exports). Returns 0, TG_LIMIT, or TG_REFUSED for too many holds. */
 int export_check_room(const struct state *state, const struct table *table, uint32_t count,

@@ -199,6 +199,8 @@ int apply_load_job_create(struct state *state, const struct command_job *command
     const struct database *db = catalog_database_by_id(&state->catalog, command->job.db);
     int err = check_new_job(state, &command->job, db, false, &result->msg);
     if (err == 0)
+        err = export_check_excluded(state, &command->job, NULL, &result->msg);
+    if (err == 0)
         err = command->job.kind == BROKER_LOAD ? begin_first_attempt(state, db, command, result)
                                                : check_name(state, &command->job, db, &result->msg);
     if (err != 0 || result->repeated)
@@ -308,7 +310,12 @@ int apply_load_job_alter(struct state *state, const struct command_job *command,
     if (job == NULL || job->generation != command->job.generation)
         return fail_stale(&result->msg);
     if (job->state != JOB_PAUSED)
-        return tg_fail(&result->msg, TG_INVALID, "Only supports modification of PAUSED jobs");
+        return tg_fail(&result->msg, TG_INVALID, "Only supports modification of PAUSED jobs%s",
+                       job->kind == EXPORT_JOB ? "; run PAUSE EXPORT first" : "");
+    if (export_check_excluded(state, &command->job, job, &result->msg) != 0)
+        return TG_INVALID;
+    if (kept_check_exclude(state, job, &command->job, &result->msg) != 0)
+        return TG_REFUSED;
     if (job->kind == EXPORT_JOB && job->outdated &&
         export_check_location(state, &command->job, &result->msg) != 0)
         return TG_EXISTS;

@@ -8,6 +8,7 @@
  * its own files (lake_step.c), and fails if the record has missed something. */
 #include "coordinator/machine/apply/kept_partitions.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/param.h>
@@ -530,6 +531,27 @@ int kept_check_replace(const struct state *state, const struct table *table, str
                    "readers of the new table would not get; rename the table first, so that they "
                    "stay readable under that name, or use REPLACE WITH TABLE ... FORCE",
                    table->name, kept_export(state, table)->name);
+}
+
+int kept_check_exclude(const struct state *state, const struct job *job, const struct job *altered,
+                       struct tg_errmsg *msg)
+{
+    for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
+        const struct table *table = partitioned_table(state, t.job);
+
+        if (table == NULL || !t.job->lake.keep_dropped_partitions ||
+            job_excludes(job, table->name) || !job_excludes(altered, table->name))
+            continue;
+        const version_t drop = last_kept_drop(table, table->committed);
+
+        if (drop > t.job->lake.progress.version)
+            return tg_fail(msg, TG_REFUSED,
+                           "could not exclude table %s: export %s would lose the rows of a dropped "
+                           "partition that it has not exported yet; resume the export until SHOW "
+                           "EXPORT has version %" PRIu64 " of the table, or run RECOVER PARTITION",
+                           table->name, job->name, drop);
+    }
+    return 0;
 }
 
 int kept_check_disable(const struct state *state, const struct job *job, struct tg_errmsg *msg)

@@ -44,6 +44,10 @@ int kept_check_restore(const struct state *state, const struct table *table, ver
                        struct tg_errmsg *msg);
 /* Checks that another table can take the name of this one. */
 int kept_check_replace(const struct state *state, const struct table *table, struct tg_errmsg *msg);
+/* Checks that `altered` excludes no further table with a drop that `job` has yet to export. An
+ * excluded table gets no last round. Accepts a job of any kind. */
+int kept_check_exclude(const struct state *state, const struct job *job, const struct job *altered,
+                       struct tg_errmsg *msg);
 /* Checks that a job can stop keeping dropped partitions. Accepts a job of any kind. */
 int kept_check_disable(const struct state *state, const struct job *job, struct tg_errmsg *msg);
 
