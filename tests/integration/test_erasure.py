@@ -178,6 +178,22 @@ def test_dropped_column_and_a_later_deadline(cluster, key, is_busy):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("operation", ["commit", "abort"])
+def test_precommit_outlasts_its_column(cluster, operation):
+    c = start(cluster, key="DUPLICATE", properties='"erasure_seconds" = "4"')
+    value = "xN6dF0gK3aU8"
+    txn = c.precommit("t", "".join(f"b{k}\t{k or value}\t0\n" for k in range(5000)))
+    c.sql("ALTER TABLE d.t DROP COLUMN v")
+    c.load_ok("t", "new\t1\n")
+    c.sql('ALTER TABLE d.t SET ("retention_seconds" = "0")')
+    wait_cause(c, t=f"transaction {txn} may have a dropped column")
+    assert in_replicas(c, value)
+    c.end_txn(txn, operation)
+    wait_erased(c, value)
+    assert len(c.scan("t")) == (5103 if operation == "commit" else 103)
+
+
+@pytest.mark.long
 def test_overwritten_value_of_small_loads_in_a_database_export(cluster):
     c = start(cluster, properties='"retention_seconds" = "3600"', buckets=4)
     value = "xN6dF0gK3aU8"

@@ -126,6 +126,8 @@ void sim_setup_create_text(const struct sim_net *net, unsigned number, struct bu
                partitioned ? 1 : SIM_BUCKETS, single ? 1 : 3,
                all ? ", \"write_quorum\" = \"all\"" : "");
     buf_append_str(text, kind.properties);
+    if (net->options->seed % 5 == 3 && !sim_net_is_scripted(net))
+        buf_append_str(text, ", \"erasure_seconds\" = \"8\"");
     struct sim_policy policy = sim_net_policy(net, number);
     buf_printf(text, ", \"retention_seconds\" = \"%u\", \"retention_versions\" = \"%u\")",
                policy.seconds, policy.versions);

@@ -255,9 +255,7 @@ static void plan_erasure(const struct plan *plan)
     const struct table *table = plan->table;
     const struct table_retention *retention = &table->retention;
     const struct erasure *erasure = &retention->erasure;
-    const uint64_t rest_ms = erasure->seconds * UINT64_C(1000) / ERASURE_CLEANS_PER_DEADLINE;
-    bool is_due =
-        erasure->cleaned_ms == 0 || plan->view->elapsed_ms >= erasure->cleaned_ms + rest_ms;
+    bool is_due = erasure_clean_is_due(table, plan->view->elapsed_ms);
     struct command_action_request request = {
         .table = table->id, .kind = ACTION_CLEAN, .automatic = true};
 

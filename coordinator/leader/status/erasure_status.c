@@ -144,7 +144,10 @@ void erasure_explain(const struct state *state, const struct health *health,
     if (table->retention.erasure.erased < due && (check_retained(state, table, due, why) != 0 ||
                                                   check_replicas(health, table, now_ms, why) != 0))
         return;
-    if (oldest < due)
+    const struct txn *txn = erasure_blocking_txn(state, table);
+    if (txn != NULL)
+        tg_fail(why, TG_BUSY, "transaction %" PRIu64 " may have a dropped column", txn->id);
+    else if (oldest < due)
         tg_fail(why, TG_BUSY, "a read, restore or rebucketing needs version %" PRIu64, oldest);
     else if (check_exports(state, table, due, why) == 0)
         tg_fail(why, TG_BUSY, "the replicas have yet to finish a clean");

@@ -9,6 +9,7 @@
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/archive_table.h"
+#include "coordinator/machine/state/erasure.h"
 #include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/replica.h"
 
@@ -129,6 +130,7 @@ int apply_replica_verify(struct state *state, const struct command_verify *comma
         tablet->chain_known = true;
         tablet->chain = command->chain;
     }
+    erasure_note_repair(tablet->table, replica);
     replica_mark_healthy(&state->catalog, tablet, replica);
     if (tablet->salvage != NULL)
         finish_salvage(state, tablet);

@@ -338,7 +338,7 @@ int apply_clean_end(struct state *state, const struct command_clean_end *command
     table_expire_schemas(table);
     if (table->retention.erasure.seconds > 0 &&
         retention_count_expired_columns(issued) > expired_columns)
-        table->retention.erasure.column_expired = table->committed;
+        erasure_note_expired_columns(table);
     return 0;
 }
 
@@ -435,7 +435,7 @@ int apply_action_start(struct state *state, const struct command_action *command
     if (!find_action(state, command->table, command->id, &pending, result))
         return TG_NOT_FOUND;
     if (is_clean_with_deadline(&pending) && !pending.action->started)
-        pending.action->scope = erasure_scope(pending.table);
+        pending.action->scope = erasure_scope(state, pending.table);
     pending.action->started = true;
     pending.instant->state = INSTANT_INFLIGHT;
     return 0;
@@ -449,6 +449,7 @@ int apply_action_end(struct state *state, const struct command_action *command,
         return TG_NOT_FOUND;
     if (is_clean_with_deadline(&pending)) {
         pending.table->retention.erasure.cleaned_ms = state->elapsed_ms;
+        pending.table->retention.erasure.cleaned_seq = 0;
         if (command->reached_all)
             erasure_confirm(pending.table, &pending.action->scope);
     }

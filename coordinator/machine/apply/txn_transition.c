@@ -14,6 +14,7 @@
 #include "coordinator/machine/apply/instants.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/state/auto_increment.h"
+#include "coordinator/machine/state/erasure.h"
 #include "coordinator/machine/state/partitions.h"
 #include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/replica.h"
@@ -142,9 +143,11 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
         marked = replica_missed(&state->catalog, writes[i].tablet, writes[i].sealed,
                                 writes[i].planned, ref->version) ||
                  marked;
-    for (const struct txn_load *load = txn->loads; load < txn->loads + txn->load_count; load++)
+    for (const struct txn_load *load = txn->loads; load < txn->loads + txn->load_count; load++) {
         if (load->table == table->id && txn_load_may_delete(load))
             note_deletion(table, load->job);
+        erasure_note_load(table, load);
+    }
     auto_increment_committed(table, txn);
     free(writes);
     return marked;

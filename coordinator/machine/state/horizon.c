@@ -12,22 +12,14 @@ version_t horizon_by_count(const struct table *table, uint64_t keep)
     return keep <= table->visible ? table->visible - keep + 1 : 0;
 }
 
-version_t horizon_at_age(const struct state *state, const struct table *table, uint64_t age_ms,
-                         uint64_t elapsed_ms)
-{
-    if (age_ms > elapsed_ms)
-        return 0;
-    uint64_t then_ms = elapsed_ms - age_ms;
-    if (then_ms >= state->elapsed_ms)
-        return table->visible;
-    return table_version_at(table, age_map_timestamp(&state->ages, then_ms));
-}
-
 version_t horizon_by_age(const struct state *state, const struct table *table, uint64_t elapsed_ms)
 {
     if (table->retention.seconds > elapsed_ms / 1000)
         return 0;
-    return horizon_at_age(state, table, table->retention.seconds * 1000, elapsed_ms);
+    uint64_t then_ms = elapsed_ms - table->retention.seconds * 1000;
+    if (then_ms >= state->elapsed_ms)
+        return table->visible;
+    return table_version_at(table, age_map_timestamp(&state->ages, then_ms));
 }
 
 version_t horizon_wanted(const struct state *state, const struct table *table, uint64_t keep,

@@ -7,9 +7,6 @@
 
 /* The oldest of the `keep` (at least 1) latest versions. */
 version_t horizon_by_count(const struct table *table, uint64_t keep);
-/* The version that was the latest age_ms before elapsed_ms. It is as exact as table_version_at. */
-version_t horizon_at_age(const struct state *state, const struct table *table, uint64_t age_ms,
-                         uint64_t elapsed_ms);
 /* The oldest version that, at elapsed_ms, has not been superseded for retention_seconds. */
 version_t horizon_by_age(const struct state *state, const struct table *table, uint64_t elapsed_ms);
 /* What a clean asks for: the `keep` latest versions or, if keep is 0, what the properties keep. */

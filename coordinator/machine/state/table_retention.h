@@ -113,15 +113,16 @@ RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
 RECORD_DECLARE(clean_scope, CLEAN_SCOPE_FIELDS);
 
 /* A table's erasure deadline, and how far its replicas have met it. See erasure.h. */
-#define ERASURE_FIELDS(F)                                                                       \
-    F(UINT(uint32_t), seconds) /* the table property; 0 for no deadline */                      \
-    F(UINT(version_t), erased)                                                                  \
-    /* `erased` rises to `pending` after a clean whose horizon is at least `pending_until`. */  \
-    F(UINT(version_t), pending)                                                                 \
-    F(UINT(version_t), pending_until)                                                           \
-    F(UINT(uint64_t), cleaned_ms)  /* elapsed time at the end of the last clean, or 0 */        \
-    F(UINT(uint64_t), cleaned_seq) /* the record of the last clean that reached all replicas */ \
-    F(UINT(version_t), column_expired) /* the latest version when a dropped column expired */
+#define ERASURE_FIELDS(F)                                                                      \
+    F(UINT(uint32_t), seconds) /* the table property; 0 for no deadline */                     \
+    F(UINT(version_t), erased)                                                                 \
+    /* `erased` rises to `pending` after a clean whose horizon is at least `pending_until`. */ \
+    F(UINT(version_t), pending)                                                                \
+    F(UINT(version_t), pending_until)                                                          \
+    F(UINT(uint64_t), cleaned_ms)      /* elapsed time at the end of the last clean, or 0 */   \
+    F(UINT(uint64_t), cleaned_seq)     /* the record of that clean; 0 if it did not count */   \
+    F(UINT(version_t), column_expired) /* the last version that may store an expired column */ \
+    F(UINT(version_t), column_horizon) /* a load that began below it may have such a column */
 RECORD_DECLARE(erasure, ERASURE_FIELDS);
 
 /* A requested compaction, clean, index build or clustering that has not completed. */

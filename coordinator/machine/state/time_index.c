@@ -289,6 +289,17 @@ uint64_t time_index_rank(const struct time_index *index, uint64_t time)
     return at * TIMES + 1 + (steps > 0 ? (size_t)index->ranks[at][steps - 1] * RANK_UNIT : 0);
 }
 
+uint64_t time_index_rank_max(const struct time_index *index, uint64_t time)
+{
+    const uint64_t rank = time_index_rank(index, time);
+
+    if (rank == 0 || rank > index->evicted * TIMES)
+        return rank;
+    const size_t at = (rank - 1) / TIMES;
+    const uint64_t steps = (time - index->bases[at]) / rank_step(index, at);
+    return at * TIMES + (steps < RANKS ? ((size_t)index->ranks[at][steps] + 1) * RANK_UNIT : TIMES);
+}
+
 size_t time_index_bytes(const struct time_index *index)
 {
     return index->packed_bytes + index->tail_capacity * sizeof *index->tail +

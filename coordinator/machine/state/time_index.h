@@ -44,6 +44,8 @@ void time_index_evict(struct time_index *index, uint64_t count);
 uint64_t time_index_get(const struct time_index *index, uint64_t position);
 /* The number of times at or before `time`. Logarithmic in the worst case. */
 uint64_t time_index_rank(const struct time_index *index, uint64_t time);
+/* The same, but an upper bound in an evicted segment. */
+uint64_t time_index_rank_max(const struct time_index *index, uint64_t time);
 /* Allocated bytes, including spare capacity. */
 size_t time_index_bytes(const struct time_index *index);
 

@@ -481,7 +481,7 @@ static bool spare_inserts(struct compactor *c, struct tablet_work *tablet, struc
 {
     const uint64_t seq = work->state.manifest->retention.seq;
 
-    if (!tablet->has_erasure_deadline || !clean_requested(tablet) || tablet->compared_seq == seq)
+    if (tablet->has_no_deadline || !clean_requested(tablet) || tablet->compared_seq == seq)
         return false;
     pthread_mutex_unlock(&c->lock);
     const bool only_inserts = compaction_has_only_inserts(work);
@@ -496,7 +496,7 @@ static void run_merge(struct compactor *c, struct tablet_work *tablet, struct co
 {
     version_t first = work->state.manifest->runs[plan.first].first;
 
-    if (plan.cleans && plan.garbage_bytes > 0 && spare_inserts(c, tablet, work)) {
+    if ((plan.prunes || plan.garbage_bytes > 0) && spare_inserts(c, tablet, work)) {
         tablet_state_close(&work->state);
         return;
     }
@@ -529,6 +529,7 @@ static struct merge_policy policy_of(const struct compactor *c, const struct tab
         .merge_runs = c->options.merge_runs,
         .history_rows = c->options.history_rows,
         .idle = tablet->flushed,
+        .erases = !tablet->has_no_deadline,
         .only_inserts =
             tablet->only_inserts && tablet->compared_seq == state->manifest->retention.seq,
         .thorough = clean_requested(tablet) && (flushed || tablet->backoff_ms[WORK_FLUSH] != 0),
@@ -668,7 +669,7 @@ static void finish_orders(const struct compactor *c, struct tablet_work *tablet,
         tablet->compact_version = 0;
     }
     /* Only clustering removes an expired column from bulk versions. */
-    if (tablet->has_erasure_deadline && merge_plan_clustering(manifest, policy).clusters)
+    if (!tablet->has_no_deadline && merge_plan_clustering(manifest, policy).clusters)
         return;
     if (policy->thorough && (manifest->retention.seq >= tablet->clean_seq || !is_usable(state)) &&
         !compaction_tail_has(state, manifest->retention.horizon) && !awaits_trim &&
@@ -765,6 +766,7 @@ static bool examine(struct compactor *c, struct tablet_work *tablet, uint64_t no
     tablet_set_state(o->tablets, tablet->id, &state);
     const struct merge_policy policy = {.merge_runs = o->merge_runs,
                                         .history_rows = o->history_rows,
+                                        .erases = !tablet->has_no_deadline,
                                         .after = track_large_merge(tablet, state.manifest)};
     tablet->table = state.table;
     tablet->keyed |= state.manifest->keyed;
@@ -944,6 +946,7 @@ static void accept_order(struct compactor *c, const struct replica_order *order)
         (void)retention_copy(&tablet->offered, &order->retention);
         tablet->offered_required = order->required_version;
     }
+    tablet->has_no_deadline = !order->has_erasure_deadline;
     tablet->offered_mark = MAX(tablet->offered_mark, order->clustered);
     tablet->report.trim_mark = MAX(tablet->report.trim_mark, order->trim_mark);
     if (order->compact_action > tablet->compact_action) {
@@ -953,7 +956,6 @@ static void accept_order(struct compactor *c, const struct replica_order *order)
     if (order->clean_action > tablet->clean_action) {
         tablet->clean_action = order->clean_action;
         tablet->clean_seq = order->retention.seq;
-        tablet->has_erasure_deadline = order->has_erasure_deadline;
         tablet->compared_seq = 0;
         tablet->only_inserts = false;
     }

@@ -37,7 +37,7 @@ struct tablet_work {
     version_t compact_version;    /* 0 once the action is finished */
     uint64_t clean_seq;           /* the record that came with clean_action */
     struct replica_report report; /* without spans */
-    bool has_erasure_deadline;
+    bool has_no_deadline;         /* of erasure; false until an order has said so */
     /* For clean_action: the record under which the keys were compared, or 0, and the result. */
     uint64_t compared_seq;
     bool only_inserts;

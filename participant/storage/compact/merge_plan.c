@@ -42,6 +42,26 @@ static bool should_freeze(const struct run *run, const struct merge_policy *poli
            run->history.rows >= FREEZE_RATIO * run->newest.rows;
 }
 
+/* Returns `end`, or an earlier end for a merge that starts at run `first`. If a keyed group is too
+ * large for one merge, only pruning removes the rows that a later run replaces, and only once all of
+ * that run has expired. So under an erasure deadline, a run that has begun to expire takes no
+ * versions above the horizon, which could postpone its pruning again and again. */
+static uint32_t end_for_erasure(const struct manifest *manifest, const struct merge_policy *policy,
+                                uint32_t first, uint32_t end)
+{
+    const struct run *runs = manifest->runs;
+    const version_t horizon = manifest->retention.horizon;
+    struct size size = {0};
+
+    if (!policy->erases || !manifest->keyed || runs[first].base || runs[first].first > horizon)
+        return end;
+    for (uint32_t i = manifest_group(manifest, first).begin; i < end; i++)
+        size = add_run(size, &runs[i], false);
+    while (!fits(size, LARGE_WORK_SCALE) && end > first + 1 && runs[end - 1].last > horizon)
+        end--;
+    return end;
+}
+
 /* ---- time splits ----
  *
  * A read of a past version scans all of the base that contains it, so the history of a base is limited by
@@ -104,6 +124,7 @@ static struct merge_plan plan_tier(const struct manifest *manifest,
     struct size all = own;
     uint64_t later_keys = 0;
 
+    end = end_for_erasure(manifest, policy, first, end);
     /* Taking much more than is due would slow the reads of the first run's versions, if any are
      * left. Otherwise it saves a tier when merges are behind. */
     while (plan.count < end - first && plan.count < MERGE_INPUT_RUNS_MAX &&
@@ -179,6 +200,7 @@ static struct merge_plan plan_all(const struct manifest *manifest,
     struct merge_plan plan = {.first = first, .large = runs->bulk};
     struct size size = {0};
 
+    end = end_for_erasure(manifest, policy, first, end);
     if (runs->bulk)
         plan.count = runs->last <= limit;
     for (; !runs->bulk && plan.count < end - first && plan.count < MERGE_INPUT_RUNS_MAX;

@@ -19,6 +19,7 @@ struct merge_policy {
     bool idle;         /* merge more eagerly */
     bool thorough;     /* remove all garbage, however little */
     bool only_inserts; /* no expired version of the newest group has replaced another run's row */
+    bool erases;       /* the table may have an erasure deadline */
     bool small_only;   /* plan no large merge */
     version_t compact; /* merge the current runs up to this version into one */
     version_t after;   /* runs that start at or before this version are left alone */

@@ -165,6 +165,34 @@ static void test_clean_frees_the_rows_of_a_dropped_savepoint(void **state)
     close_world(state);
 }
 
+/* Loads never stop, and the horizon of each clean falls within a run. */
+static void test_second_clean_erases_deleted_rows(void **state)
+{
+    enum { BASE_KEYS = 60 };
+    const struct merge_policy policy = {.thorough = true, .erases = true};
+
+    knobs_drawn[KNOB_WORK_ROWS_MAX] = 1;
+    open_world(true, false, 1);
+    world.replicas[1].down = true;
+    load_range(0, BASE_KEYS, false);
+    for (int32_t cleans = 0; cleans < 4; cleans++) {
+        for (int32_t k = 2 * cleans; k < 2 * cleans + 2; k++) {
+            add_row(k, true);
+            stage(1, 1);
+            publish(false, true);
+        }
+        assert_int_equal(flush(first), 0);
+        assert_int_equal(manifest()->flushed, world.version);
+        expire(world.version - 1, 0);
+        assert_int_equal(adopt(first, &world.retention), 0);
+        for (int merges = 0; merge_by(first, policy, false).count > 0; merges++)
+            assert_true(merges < 100);
+        assert_int_equal(manifest()->runs[0].newest.rows, BASE_KEYS - 2 * cleans);
+        check_local_scans();
+    }
+    close_world(state);
+}
+
 static void test_pruning_keeps_retained_versions(void **state)
 {
     knobs_drawn[KNOB_WORK_ROWS_MAX] = 1;
@@ -304,6 +332,7 @@ int main(void)
         cmocka_unit_test(test_deleted_rows_are_freed_at_any_size),
         cmocka_unit_test(test_tombstones_outlive_the_rows_of_earlier_runs),
         cmocka_unit_test(test_clean_frees_the_rows_of_a_dropped_savepoint),
+        cmocka_unit_test(test_second_clean_erases_deleted_rows),
         cmocka_unit_test(test_pruning_keeps_retained_versions),
         cmocka_unit_test(test_loads_add_no_more_than_a_late_clean_frees),
         cmocka_unit_test(test_retained_rows_cause_no_lag),
