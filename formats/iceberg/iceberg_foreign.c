@@ -23,7 +23,9 @@ enum {
     /* These bound the cost of comparing foreign metadata with ours. */
     SNAPSHOTS_MAX = 2 * ICEBERG_SNAPSHOTS_MAX,
     REFS_MAX = 4 * ICEBERG_TAGS_MAX,
-    SCHEMAS_MAX = 10000,
+    ITEMS_MAX = 10000,       /* of any array or object */
+    RECORD_MEMBERS_MAX = 64, /* of the root, and of an object in an array */
+    DEPTH_MAX = 64,
     COMPACTIONS_MAX = 8 /* in a row, between a ref and our snapshot */
 };
 
@@ -67,6 +69,42 @@ bool iceberg_foreign_is_compacted(const struct iceberg_state *state, json theirs
     return is_compaction(state, current_snapshot(theirs));
 }
 
+/* Returns the nearest ancestor that is no compaction, or the one that is `limit` steps away. */
+static json skip_compactions(const struct iceberg_state *state, json snapshots, json snapshot,
+                             size_t limit)
+{
+    for (size_t i = 0; i < limit && is_compaction(state, snapshot); i++)
+        snapshot = find(snapshots, "snapshot-id", snapshot, "parent-snapshot-id");
+    return snapshot;
+}
+
+bool iceberg_foreign_is_expired(const struct iceberg_state *state, json theirs)
+{
+    json snapshots = json_value_get(theirs, "snapshots");
+
+    return !is_exported(state, skip_compactions(state, snapshots, current_snapshot(theirs),
+                                                json_value_count(snapshots)));
+}
+
+/* Whether a value has a part that is too large to be searched once for each snapshot or column. */
+static bool is_oversized(json value, size_t members_max, unsigned depth)
+{
+    const size_t max = json_value_kind(value) == JSON_OBJECT ? members_max : ITEMS_MAX;
+    struct json_iter iter;
+    struct slice name;
+    json part;
+
+    if (json_value_count(value) > max || depth > DEPTH_MAX)
+        return true;
+    EACH_ELEMENT (iter, value, part)
+        if (is_oversized(part, RECORD_MEMBERS_MAX, depth + 1))
+            return true;
+    EACH_MEMBER (iter, value, name, part)
+        if (is_oversized(part, ITEMS_MAX, depth + 1))
+            return true;
+    return false;
+}
+
 int iceberg_foreign_check(const struct iceberg_state *state, json theirs, const char *reset,
                           struct tg_errmsg *msg)
 {
@@ -76,10 +114,11 @@ int iceberg_foreign_check(const struct iceberg_state *state, json theirs, const 
 
     if (json_value_count(snapshots) > SNAPSHOTS_MAX ||
         json_value_count(json_value_get(theirs, "refs")) > REFS_MAX ||
-        json_value_count(json_value_get(theirs, "schemas")) > SCHEMAS_MAX)
+        is_oversized(theirs, RECORD_MEMBERS_MAX, 0))
         return tg_fail(msg, TG_CONFLICT,
-                       "the table has over %d snapshots, %d refs or %d schemas; %s", SNAPSHOTS_MAX,
-                       REFS_MAX, SCHEMAS_MAX, reset);
+                       "the table has over %d snapshots, over %d refs, or too many other entries "
+                       "in its metadata; %s",
+                       SNAPSHOTS_MAX, REFS_MAX, reset);
     const bool is_main_exported = is_exported(state, current_snapshot(theirs));
 
     EACH_ELEMENT (iter, snapshots, snapshot) {
@@ -270,10 +309,8 @@ static uint64_t resolve_ref(const struct iceberg_state *state, json theirs, json
 {
     json snapshots = json_value_get(theirs, "snapshots");
     json snapshot = find(snapshots, "snapshot-id", ref, "snapshot-id");
-
-    for (unsigned i = 0; i < COMPACTIONS_MAX && is_compaction(state, snapshot); i++)
-        snapshot = find(snapshots, "snapshot-id", snapshot, "parent-snapshot-id");
-    const uint64_t id = number_of(snapshot, "snapshot-id");
+    const uint64_t id =
+        number_of(skip_compactions(state, snapshots, snapshot, COMPACTIONS_MAX), "snapshot-id");
 
     return iceberg_find_snapshot(state, id) != NULL ? id : 0;
 }

@@ -17,6 +17,9 @@ bool iceberg_foreign_is_export(const struct iceberg_state *state, const struct j
 bool iceberg_foreign_is_compacted(const struct iceberg_state *state,
                                   const struct json_value *theirs);
 
+/* Whether `theirs` lacks the exported snapshot from which its compactions have started. */
+bool iceberg_foreign_is_expired(const struct iceberg_state *state, const struct json_value *theirs);
+
 /* Returns 0 if the export may replace `theirs`, or TG_CONFLICT if that would discard a change of
  * rows. `reset` ends the message, and tells the user how to remove `theirs`. */
 int iceberg_foreign_check(const struct iceberg_state *state, const struct json_value *theirs,

@@ -85,15 +85,21 @@ static void close_oldest(struct lake_files *f)
     free(oldest);
 }
 
-void lake_files_close(struct lake_files *f)
+void lake_files_abandon(struct lake_files *f)
 {
     while (f->ended != NULL)
         close_oldest(f);
+    lake_encoder_close(f->encoder);
+    f->encoder = NULL;
+}
+
+void lake_files_close(struct lake_files *f)
+{
+    lake_files_abandon(f);
     for (uint32_t i = 0; i < f->count; i++)
         record_close(iceberg_file_record, &f->list[i]);
     free(f->list);
     record_close(iceberg_file_record, &f->file);
-    lake_encoder_close(f->encoder);
     arrow_writer_close(f->arrow);
     time_zone_close(&f->zone);
     free(f->stats);

@@ -44,6 +44,8 @@ struct lake_files {
 /* Close it even on failure. */
 int lake_files_open(struct lake_files *files);
 void lake_files_close(struct lake_files *files);
+/* Ends the converters after an error, and releases their memory. Only closing may follow. */
+void lake_files_abandon(struct lake_files *files);
 
 /* Adds `rows` rows. `columns` has a vector for each field. The rows of a keyed table must come in
  * key order. */

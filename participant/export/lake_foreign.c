@@ -10,8 +10,10 @@
 #include "common/base/log.h"
 #include "formats/iceberg/iceberg_foreign.h"
 
-/* Asks for a commit, which repairs, if the last listing lacks a file of the current snapshot. */
-static int check_files(struct lake_location *l, const char *reset, struct tg_errmsg *msg)
+/* Asks for a commit, which repairs, if the last listing lacks a file of the current snapshot. An
+ * expiry deletes files after its commit, so if `is_expired`, the listed files may yet disappear. */
+static int check_files(struct lake_location *l, bool is_expired, const char *reset,
+                       struct tg_errmsg *msg)
 {
     const struct iceberg_contents *current = &l->state.current;
 
@@ -21,9 +23,22 @@ static int check_files(struct lake_location *l, const char *reset, struct tg_err
         const struct iceberg_partition *p = &current->partitions[i];
         bool lacks_rows = false;
 
-        for (uint32_t j = 0; j < p->file_count; j++)
-            lacks_rows |= lake_location_lacks(l, p->files[j].object, ICEBERG_DATA);
+        for (uint32_t j = 0; j < p->file_count; j++) {
+            const struct iceberg_object deletes = p->files[j].deletes.object;
+            const bool lacks_deletes = lake_location_lacks(l, deletes, ICEBERG_DELETES);
+
+            l->needs_commit |= lacks_deletes;
+            lacks_rows |= lake_location_lacks(l, p->files[j].object, ICEBERG_DATA) ||
+                          (lacks_deletes && lake_location_lacks(l, deletes, ICEBERG_POSITIONS));
+        }
         l->needs_commit |= lacks_rows || lake_location_lacks(l, p->manifest, ICEBERG_MANIFEST);
+        if (is_expired && p->kept)
+            return tg_fail(
+                msg, TG_CONFLICT,
+                "another program has compacted the table and expired the exported snapshot, "
+                "so its snapshot may have the only copy of dropped partition %s; copy those "
+                "rows elsewhere or restore the deleted files, and then %s",
+                p->name, reset);
         if (lacks_rows && p->kept)
             return tg_fail(msg, TG_CONFLICT,
                            "another program has compacted the table, and its snapshot has the only "
@@ -44,7 +59,7 @@ int lake_foreign_check(struct lake_location *l, const struct json_value *theirs,
         return err;
     if ((err = lake_location_list(l, msg)) != 0 ||
         (err = lake_location_check_newest(l, l->state.self.number, msg)) != 0 ||
-        (err = check_files(l, reset, msg)) != 0)
+        (err = check_files(l, iceberg_foreign_is_expired(&l->state, theirs), reset, msg)) != 0)
         return err;
     log_warn("export", "undoing a compaction by another program, whose files stay location=%s",
              log_quote(l->state.location));

@@ -165,15 +165,29 @@ int lake_location_charge(struct memory_charge *charge, size_t bytes, struct tg_e
     return memory_charge_set(charge, STATE_EXPANSION * bytes) ? 0 : no_memory(msg);
 }
 
+int lake_location_vanished(const struct lake_location *l, const char *name, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_STALE,
+                   "\"%s/%s\" is listed, but was not found; if that lasts, check the storage",
+                   object_store_url(l->store), name);
+}
+
+bool lake_location_is_damaged(const struct lake_location *l, const char *name)
+{
+    for (size_t at = 0; at < l->damaged.len; at += ICEBERG_NAME_BYTES)
+        if (strcmp((const char *)l->damaged.data + at, name) == 0)
+            return true;
+    return false;
+}
+
 int lake_location_damaged(struct lake_location *l, struct iceberg_object object,
                           enum iceberg_kind kind, struct tg_errmsg *msg)
 {
     char name[ICEBERG_NAME_BYTES];
 
     iceberg_object_name(object, kind, name);
-    for (size_t at = 0; at < l->damaged.len; at += ICEBERG_NAME_BYTES)
-        if (strcmp((const char *)l->damaged.data + at, name) == 0)
-            return unreadable(l, name, msg);
+    if (lake_location_is_damaged(l, name))
+        return unreadable(l, name, msg);
     return append_name(&l->damaged, name) != 0 ? no_memory(msg) : unreadable(l, name, msg);
 }
 
@@ -254,11 +268,13 @@ static int read_commit(struct lake_location *l, uint64_t number, struct tg_errms
     struct iceberg_properties properties = {0};
     int err = get_metadata(l, number, &l->metadata, &properties, msg);
     struct iceberg_object state = {number, properties.state_id};
+    char name[ICEBERG_NAME_BYTES];
 
+    iceberg_metadata_name(number, name);
     l->gc_enabled = properties.gc_enabled;
     l->first_foreign = 0;
     if (err != 0)
-        return err == TG_NOT_FOUND ? lacks_metadata(l, number, msg) : err;
+        return err == TG_NOT_FOUND ? lake_location_vanished(l, name, msg) : err;
     /* A program that commits to the table copies the id of our last state. */
     if (properties.commit != number) {
         err = object_store_list(l->store, "metadata/", find_state_number, &state, msg);
@@ -500,6 +516,8 @@ struct sweep {
     struct slice live;
     uint16_t *listed; /* see struct lake_location */
     bool may_delete;
+    bool has_data;   /* any file in that folder */
+    bool has_marker; /* LAKE_KEPT_MARKER */
     struct buf garbage;
     uint64_t found; /* garbage files in the last listing, of which `garbage` has the first batch */
 };
@@ -523,6 +541,8 @@ static int note_garbage(void *data, const char *name)
     struct sweep *s = data;
 
     set_listed(s, name, true);
+    s->has_data |= strncmp(name, "data/", strlen("data/")) == 0;
+    s->has_marker |= strcmp(name, LAKE_KEPT_MARKER) == 0;
     if (!s->may_delete || !iceberg_is_garbage(s->state, s->live, name))
         return 0;
     TG_CHECK(iceberg_metadata_number(name) < s->state->self.number); /* the newest commit stays */
@@ -548,6 +568,19 @@ static int sweep_folder(struct lake_location *l, struct sweep *s, const char *fo
     return err;
 }
 
+/* Writes LAKE_KEPT_MARKER if the state keeps a partition. After a loss of the metadata, the data
+ * files of commit 1 would otherwise look like those of a first round that has crashed. */
+static int mark_kept(struct lake_location *l, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < l->state.current.partition_count; i++)
+        if (l->state.current.partitions[i].kept) {
+            const int err = object_store_add(l->store, LAKE_KEPT_MARKER, slice_str(""), msg);
+
+            return err == TG_CONFLICT ? 0 : err; /* another task was first */
+        }
+    return 0;
+}
+
 /* Deletes the garbage, and records which of the objects of l->needed the location has. Rounds
  * seldom read what they wrote, so the job would otherwise extend a table that nobody can read. */
 static int sweep(struct lake_location *l, bool may_delete, struct tg_errmsg *msg)
@@ -564,6 +597,8 @@ static int sweep(struct lake_location *l, bool may_delete, struct tg_errmsg *msg
     int err = sweep_folder(l, &s, "data/", msg);
     if (err == 0)
         err = sweep_folder(l, &s, "metadata/", msg);
+    if (err == 0 && may_delete && l->hides_state && s.has_data && !s.has_marker)
+        err = mark_kept(l, msg);
     for (size_t at = 0; at < l->damaged.len; at += ICEBERG_NAME_BYTES)
         set_listed(&s, (const char *)l->damaged.data + at, false);
     if (err != 0)

@@ -9,6 +9,8 @@
 #include "formats/iceberg/iceberg_state.h"
 
 #define LAKE_HINT "metadata/version-hint.text"
+/* An empty file that shows, even without the folder metadata, that partitions were kept. */
+#define LAKE_KEPT_MARKER "data/_tidegate-kept.text"
 
 /* Starts zeroed but for the store. */
 struct lake_location {
@@ -90,6 +92,12 @@ int lake_location_get_private(struct lake_location *location, struct iceberg_obj
 /* Makes later sweeps take the file for missing. Returns TG_CORRUPT. */
 int lake_location_damaged(struct lake_location *location, struct iceberg_object object,
                           enum iceberg_kind kind, struct tg_errmsg *msg);
+/* Whether lake_location_damaged was called for the file. */
+bool lake_location_is_damaged(const struct lake_location *location, const char *name);
+/* Returns TG_STALE for a file that a listing had, but that was then not found. A file counts as
+ * lost only if the listing lacks it too. */
+int lake_location_vanished(const struct lake_location *location, const char *name,
+                           struct tg_errmsg *msg);
 /* Charges the memory of a list of files that will be decoded from so many bytes. */
 int lake_location_charge(struct memory_charge *charge, size_t bytes, struct tg_errmsg *msg);
 

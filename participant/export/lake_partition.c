@@ -149,13 +149,38 @@ static int finish_files(struct lake_work *w, struct iceberg_partition *p, uint32
     return err;
 }
 
-/* The same after copying rows of those files. The converter does not tell which input is damaged,
- * but any of them makes the next attempt rewrite the partition. */
+/* Whether the converter refuses the file by itself. The copy is left as garbage. */
+static bool is_unreadable(const struct lake_work *w, const struct iceberg_file *file)
+{
+    struct tg_errmsg unused;
+    struct lake_files copy = {.location = w->files.location,
+                              .contents = w->files.contents,
+                              .file_rows = w->files.file_rows,
+                              .memory = w->files.memory,
+                              .stop = w->files.stop,
+                              .msg = &unused};
+    int err = lake_files_purge(&copy, file, slice_of(NULL, 0));
+
+    if (err == 0)
+        err = lake_files_finish(&copy);
+    lake_files_close(&copy);
+    return err == TG_CORRUPT;
+}
+
+/* Like finish_files, after copying rows of those files. The converter does not tell which input is
+ * damaged. Any of them makes the next attempt rewrite a live partition, but the files of a kept
+ * partition are tried one by one. */
 static int finish_copies(struct lake_work *w, struct iceberg_partition *p, uint32_t begin,
                          uint32_t end, int err)
 {
     if ((err = finish_files(w, p, begin, end, err)) == TG_CORRUPT && !p->kept)
         lake_location_damaged(w->step->location, p->files[begin].object, ICEBERG_DATA, NULL);
+    if (err != TG_CORRUPT || !p->kept)
+        return err;
+    lake_files_abandon(&w->files);
+    for (uint32_t i = begin; i < end; i++)
+        if (is_unreadable(w, &p->files[i]))
+            lake_location_damaged(w->step->location, p->files[i].object, ICEBERG_DATA, NULL);
     return err;
 }
 

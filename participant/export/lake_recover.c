@@ -19,6 +19,7 @@
 struct traces {
     uint64_t known, hint; /* the last commit according to the job, and to the hint */
     bool has_known;       /* some file was written for that commit of the job */
+    bool has_kept;        /* LAKE_KEPT_MARKER, which is written after a commit */
     uint64_t newest;      /* of the metadata files */
     uint64_t last;        /* the highest number that is known to have been committed */
 };
@@ -30,7 +31,8 @@ static int note_trace(void *data, const char *name)
     enum iceberg_kind kind;
 
     t->newest = MAX(t->newest, iceberg_metadata_number(name));
-    t->last = MAX(t->last, t->newest);
+    t->has_kept |= strcmp(name, LAKE_KEPT_MARKER) == 0;
+    t->last = MAX(MAX(t->last, t->newest), t->has_kept ? 1U : 0U);
     if (!iceberg_object_parse(name, &object, &kind) || object.number == 0 ||
         object.number >= INT64_MAX)
         return 0;
@@ -61,8 +63,9 @@ static int find_traces(struct lake_location *l, struct traces *t, struct tg_errm
 /* ---- Lost metadata ---- */
 
 struct state_search {
-    struct iceberg_object found; /* the number is given, and the id is 0 until one is found */
-    bool is_ambiguous;           /* several tasks have tried to commit the number */
+    struct iceberg_object found;   /* the number is given, and the id is 0 until one is found */
+    char name[ICEBERG_NAME_BYTES]; /* of a file of that state */
+    bool is_ambiguous;             /* several tasks have tried to commit the number */
 };
 
 static int note_state(void *data, const char *name)
@@ -75,6 +78,7 @@ static int note_state(void *data, const char *name)
         (kind == ICEBERG_STATE || kind == ICEBERG_HIDDEN_STATE)) {
         search->is_ambiguous |= search->found.id != 0 && search->found.id != object.id;
         search->found = object;
+        iceberg_object_name(object, kind, search->name);
     }
     return 0;
 }
@@ -90,6 +94,8 @@ static int read_only_state(struct lake_location *l, const struct lake_round *rou
         return TG_CORRUPT;
     if (err == 0)
         err = lake_location_read_state(l, search.found, msg);
+    if (err == TG_CORRUPT && !lake_location_is_damaged(l, search.name))
+        return lake_location_vanished(l, search.name, msg);
     return err != 0 ? err : lake_location_check_owner(l, round->cluster, round->id, msg);
 }
 
@@ -141,7 +147,7 @@ static int restart(struct lake_location *l, const struct lake_round *round, cons
     if ((err != 0 && err != TG_CORRUPT) || (err = lake_location_check_newest(l, t->last, msg)) != 0)
         return err;
     /* A job that has recorded no commit does not know whose files these are. */
-    if (t->known == 0 || round->keep_dropped_partitions)
+    if (t->known == 0 || t->has_kept || round->keep_dropped_partitions)
         return tg_fail(
             msg, t->known == 0 ? TG_CONFLICT : TG_CORRUPT,
             "\"%s\" has lost the metadata or the state of commit %" PRIu64
@@ -158,6 +164,22 @@ static int restart(struct lake_location *l, const struct lake_round *round, cons
     return t->newest != 0 ? inherit_identity(l, t->newest, msg) : 0;
 }
 
+/* Refuses foreign metadata that names a state from before the job's last commit, as a copy of an
+ * old metadata file does. A sweep would delete the files of the partitions that were kept since. */
+static int check_descent(const struct lake_location *l, const struct lake_round *round,
+                         struct tg_errmsg *msg)
+{
+    const bool goes_back = l->first_foreign != 0 && l->first_foreign <= round->number &&
+                           l->state.self.number > round->number;
+
+    if (!goes_back || !round->keep_dropped_partitions)
+        return 0;
+    return tg_fail(msg, TG_CONFLICT,
+                   "another program has reset \"%s\" to old metadata, which may lack dropped "
+                   "partitions; delete its metadata files after v%" PRIu64 ".metadata.json",
+                   object_store_url(l->store), round->number);
+}
+
 int lake_recover_load(struct lake_location *l, const struct lake_round *round,
                       struct tg_errmsg *msg)
 {
@@ -165,6 +187,8 @@ int lake_recover_load(struct lake_location *l, const struct lake_round *round,
     int err = lake_location_load(l, round->number, msg);
     const bool seems_empty = err == 0 && l->state.self.number == 0;
 
+    if (err == 0 && !seems_empty)
+        return check_descent(l, round, msg);
     if ((err != TG_CORRUPT && !seems_empty) || (err = find_traces(l, &t, msg)) != 0)
         return err;
     err = lake_location_load(l, t.last, msg);
@@ -175,5 +199,5 @@ int lake_recover_load(struct lake_location *l, const struct lake_round *round,
         err = restart(l, round, &t, msg);
     if (err == 0)
         msg->text[0] = '\0';
-    return err;
+    return err != 0 ? err : check_descent(l, round, msg);
 }

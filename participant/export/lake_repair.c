@@ -56,6 +56,7 @@ static bool lacks_manifest(const struct lake_location *l, const struct iceberg_p
 struct loss {
     uint64_t files, rows;
     uint64_t code;         /* identifies the set of files; at most INT64_MAX */
+    bool has_damaged;      /* a file has wrong contents */
     const char *partition; /* this and the next: one of them */
     char file[ICEBERG_NAME_BYTES];
 };
@@ -83,6 +84,7 @@ static void count_lost(const struct lake_location *l, const struct iceberg_parti
             iceberg_object_name(file->object, ICEBERG_DATA, loss->file);
         else
             iceberg_object_name(file->deletes.object, ICEBERG_POSITIONS, loss->file);
+        loss->has_damaged |= lake_location_is_damaged(l, loss->file);
     }
 }
 
@@ -109,7 +111,7 @@ static bool remove_lost(struct lake_location *l, struct iceberg_partition *p, bo
 
 /* Returns whether rows are lost and the user has accepted that. Otherwise describes any loss. */
 static bool is_loss_accepted(const struct lake_location *l, const struct lake_round *round,
-                             struct tg_errmsg *msg)
+                             struct lake_damage *damage)
 {
     const struct iceberg_state *state = &l->state;
     struct loss loss = {0};
@@ -121,12 +123,14 @@ static bool is_loss_accepted(const struct lake_location *l, const struct lake_ro
         count_lost(l, &state->saved[i], true, &loss);
     if (loss.files == 0 || (loss.code == round->accept_loss && loss.code != 0))
         return loss.files > 0;
-    tg_fail(msg, TG_CORRUPT,
+    damage->must_fail = loss.has_damaged; /* the round then never reaches a RECOVER */
+    tg_fail(&damage->loss, TG_CORRUPT,
             "the Iceberg table of %s.%s has lost %" PRIu64 " rows of dropped partitions in %" PRIu64
-            " files, such as %s of partition %s; restore the files, run RECOVER PARTITION, or give "
+            " files, such as %s of partition %s; restore the files, %sor give "
             "up those rows: pause the export, run ALTER EXPORT ... PROPERTIES (\"accept_loss\" = "
             "\"%" PRIu64 "\"), and resume it",
-            round->db, round->table, loss.rows, loss.files, loss.file, loss.partition, loss.code);
+            round->db, round->table, loss.rows, loss.files, loss.file, loss.partition,
+            damage->must_fail ? "" : "run RECOVER PARTITION, ", loss.code);
     return false;
 }
 
@@ -178,7 +182,7 @@ struct lake_damage lake_repair_begin(struct lake_location *l, const struct lake_
 {
     struct iceberg_state *state = &l->state;
     struct lake_damage damage = {0};
-    const bool is_accepted = is_loss_accepted(l, round, &damage.loss);
+    const bool is_accepted = is_loss_accepted(l, round, &damage);
 
     for (uint32_t i = 0; i < state->current.partition_count; i++) {
         struct iceberg_partition *p = &state->current.partitions[i];

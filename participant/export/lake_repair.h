@@ -13,6 +13,9 @@ struct lake_damage {
     /* Describes the lost rows that only the lake had, and how to accept their loss. Empty if there
      * are none, or if the round's `accept_loss` names exactly those. */
     struct tg_errmsg loss;
+    /* A file of that loss exists, with wrong contents. No later sweep would notice that, so the
+     * round must fail: its retry reads the file again, which keeps the alert. */
+    bool must_fail;
 };
 
 /* Finds the damage, and prepares the state for a step: retires the manifests that are lacking, and

@@ -528,6 +528,8 @@ static int repair(struct exporter *r, bool *repaired)
 
     *repaired = damage.needs_commit;
     r->result->loss = damage.loss;
+    if (damage.must_fail)
+        return TG_CORRUPT;
     if (!damage.needs_commit && damage.loss.text[0] == '\0')
         return 0;
     /* Every commit sweeps until the damage is gone, so that no round overlooks the damage. */

@@ -52,6 +52,10 @@ static void use_foreign_metadata(const struct json_value *theirs)
 
     buf_append_str(&schema.fields, "[{\"id\":1,\"name\":\"a\",\"type\":\"int\"}]");
     iceberg_foreign_check(&state, theirs, "", NULL);
+    iceberg_foreign_is_export(&state, theirs);
+    iceberg_foreign_is_compacted(&state, theirs);
+    iceberg_foreign_is_expired(&state, theirs);
+    iceberg_glue_metadata_name(state.location, theirs, (char[ICEBERG_NAME_BYTES]){0});
     iceberg_foreign_reserve_ids(&state, theirs);
     iceberg_foreign_merge(&state, theirs, &out);
     TG_CHECK(json_doc_parse(out.data, out.len, NULL, &merged, NULL) == 0);

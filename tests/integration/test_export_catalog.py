@@ -483,21 +483,36 @@ def test_compaction_stays_until_our_files_are_repaired(shared, catalog):
 
 
 @pytest.mark.long
-def test_compaction_with_the_only_copy_pauses(shared):
-    export = Export(
-        shared, "only_copy", f"{DEFINITION} {PARTITIONED}", keep_dropped_partitions="true"
-    )
-    export.insert([1])
-    export.start().wait()
+@pytest.mark.parametrize("lost", ["data", "deletes", "snapshots"])
+def test_compaction_with_the_only_copy_pauses(shared, lost):
+    properties = {"keep_dropped_partitions": "true", "write_mode": "merge-on-read"}
+    export = Export(shared, f"only_copy_{lost}", f"{DEFINITION} {PARTITIONED}", **properties)
+    export.insert(range(12))
+    export.start().insert([1], 1)
     export.sql("ALTER TABLE @ DROP PARTITION p0")
     export.wait()
+    patterns = {"data": ["data/*"], "deletes": ["*/*-deletes.parquet", "*/*.positions"]}
     with (other := OtherProgram(export, None)).commit() as metadata:
         add_snapshot(metadata, 77, "replace")
-        for path in export.folder.glob("data/*"):
-            path.unlink()
+        if lost == "snapshots":  # an expiry deletes the files only after its commit
+            del metadata["snapshots"][:-1]
+        for pattern in patterns.get(lost, []):
+            for path in export.folder.glob(pattern):
+                path.unlink()
     export.insert([101])
+    wait_until("a round", lambda: export.job()["Reason"] or other.load() != metadata)
+    assert other.load()["current-snapshot-id"] == 77
     export.wait_paused("only copy of dropped partition p0")
     assert other.load() == metadata
+
+
+@pytest.mark.long
+def test_oversized_foreign_metadata_pauses(other):
+    with other.commit() as metadata:
+        metadata["snapshot-log"] = [0] * 100_000  # which is searched for each foreign snapshot
+    other.export.insert([3])
+    wait_until("a round", lambda: (j := other.export.job())["Reason"] or int(j["Version"]) == 2)
+    assert "too many" in other.export.job()["Reason"]
 
 
 @pytest.mark.long

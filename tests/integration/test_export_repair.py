@@ -170,6 +170,104 @@ def test_lost_state_deletes_no_kept_file(shared):
     export.sql("STOP EXPORT @")
 
 
+def test_kept_files_of_the_first_commit_are_not_taken_for_garbage(shared):
+    export = Export(shared, "first", DEFINITION, keep_dropped_partitions="true")
+    export.insert(KEYS)
+    export.start().sql("ALTER TABLE @ DROP PARTITION p0")
+    export.wait()
+    export.sql("STOP EXPORT @")
+    lose(export, "metadata/*")
+    files = export.objects()
+    export.start()
+    wait_until("a round", lambda: (j := export.job())["Reason"] or int(j["MetadataNumber"]))
+    assert set(export.objects()) == set(files)
+    export.wait_paused("may have the only copy")
+    export.sql("STOP EXPORT @")
+
+
+def test_copy_of_old_metadata_deletes_no_kept_file(shared):
+    export = Export(shared, "copied", DEFINITION, keep_dropped_partitions="true")
+    export.insert([101])
+    old = export.start().wait()
+    export.insert([1])
+    export.sql("ALTER TABLE @ DROP PARTITION p0")
+    table = export.wait()
+    export.sql("PAUSE EXPORT @")
+    for name in old.objects.keys() - table.objects.keys():  # as before a sweep
+        (export.folder / name).write_bytes(old.objects[name])
+    copy = export.folder / f"metadata/v{table.number + 1}.metadata.json"
+    copy.write_bytes(old.objects["metadata/v1.metadata.json"])
+    export.sql("RESUME EXPORT @")
+    wait_until(
+        "a round", lambda: (j := export.job())["Reason"] or int(j["MetadataNumber"]) > table.number
+    )
+    assert set(table.files(table.version)) <= set(export.objects())
+    export.wait_paused(f"after v{table.number}.metadata.json")
+    copy.unlink()
+    export.sql("RESUME EXPORT @")
+    assert_keys(export, 1, 101)
+
+
+@pytest.mark.parametrize("extra_bytes", [0, 1])
+def test_damaged_kept_file_is_reported_until_it_is_given_up(shared, extra_bytes):
+    definition = f"(k INT, v INT) DUPLICATE KEY(k) {PARTITIONED}"
+    properties = {"keep_dropped_partitions": "true", "file_rows": 1}
+    export = Export(shared, f"bad_kept_{extra_bytes}", definition, **properties)
+    export.insert(range(32))
+    export.start().sql("ALTER TABLE @ DROP PARTITION p0")
+    export.wait()
+    file = next(export.folder.glob("data/1-*"))
+    file.write_bytes(b"9" * (file.stat().st_size + extra_bytes))
+    export.alter(file_rows=1000)  # so the next round merges the files
+    export.insert([101])
+    export.wait_failing(f"in 1 files, such as data/{file.name}")
+    export.alter(accept_loss=re.search(r'= "(\d+)"', export.job()["Reason"])[1])
+    table = export.wait()
+    assert len(table.read(table.version)[1]) == 32
+
+
+@pytest.mark.parametrize("ending", ["", "state", "json"])
+def test_brief_404_is_not_taken_for_loss(shared, ending):
+    def refuse(request):
+        if not ending:
+            request.fail(404, "NoSuchBucket")
+        elif request.command != "PUT" and request.key in hidden:
+            request.fail(404, "NoSuchKey")
+
+    with ObjectServer() as server:
+        export, before = start_export(shared, f"brief_{ending}", server)
+        hidden = {key for key in server.objects if key.endswith(ending)}
+        server.hook = refuse
+        export.sql("RESUME EXPORT @")
+        wait_until(
+            "a round",
+            lambda: (j := export.job())["LastError"] or int(j["MetadataNumber"]) > before.number,
+        )
+        server.hook = lambda request: None
+        export.insert([50])
+        assert export.check(again=True).by_id[2] == before.by_id[2]
+        export.sql("STOP EXPORT @")
+
+
+def test_our_catalog_prefers_a_healthy_export(shared):
+    def served():
+        return shared.leader().get("/iceberg/v1/namespaces/d/tables/two").json()["metadata"]
+
+    with ObjectServer() as server:
+        export, _ = start_export(shared, "two", server)
+        server.hook = lambda request: request.command == "PUT" and request.fail(403, "AccessDenied")
+        export.insert([50])
+        export.sql(f"CREATE EXPORT healthy ON @ TO '{export.folder}'")
+        export.wait_failing("AccessDenied")
+        wait_until(
+            "a commit", lambda: int(export.rows("SHOW EXPORT FOR healthy")[0]["Version"]) == 3
+        )
+        assert served()["current-snapshot-id"] == 3
+        server.hook = lambda request: None
+        wait_until("the older export is served", lambda: served()["location"].startswith("s3:"))
+        export.sql("STOP EXPORT @")
+
+
 def test_files_of_a_database(shared):
     export = DatabaseExport(shared, "records", "a", "b").start()
     export.wait(a=0, b=1)

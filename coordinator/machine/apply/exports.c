@@ -60,7 +60,8 @@ bool export_is_trusted(const struct state *state, const struct job *job)
 }
 
 const struct job *export_of(const struct state *state, const struct table *table,
-                            struct tg_errmsg *msg)
+                            bool (*is_failing)(const void *data, const struct job *job),
+                            const void *data, struct tg_errmsg *msg)
 {
     const struct job *found = NULL, *untrusted = NULL;
 
@@ -72,7 +73,7 @@ const struct job *export_of(const struct state *state, const struct table *table
             continue;
         if (!export_is_trusted(state, job))
             untrusted = job;
-        else if (found == NULL || (found->failed && !job->failed))
+        else if (found == NULL || (is_failing(data, found) && !is_failing(data, job)))
             found = job;
     }
     if (found == NULL && untrusted != NULL)

@@ -53,10 +53,11 @@ version_t export_held_version(const struct table *table, const struct job *job);
  * location and may be able to edit its files, so the owner must be allowed to load the table anyway. */
 bool export_is_trusted(const struct state *state, const struct job *job);
 /* Returns the export whose metadata our Iceberg catalog serves for a live table: the oldest that has
- * metadata and is trusted. Exports that an error has paused come last. If there is
+ * metadata and is trusted. Exports for which `is_failing` returns true come last. If there is
  * none, returns NULL and says why in `msg`, which may be NULL. */
 const struct job *export_of(const struct state *state, const struct table *table,
-                            struct tg_errmsg *msg);
+                            bool (*is_failing)(const void *data, const struct job *job),
+                            const void *data, struct tg_errmsg *msg);
 /* Whether a round has committed, or has deleted erased files, since the progress `old`. */
 bool export_progress_follows(const struct export_progress *round,
                              const struct export_progress *old);

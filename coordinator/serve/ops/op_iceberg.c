@@ -4,11 +4,20 @@
 #include <string.h>
 
 #include "common/proto/msg_task.h"
-#include "coordinator/leader/job/job_planner.h"
+#include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/serve/ops/op_call.h"
 
 enum { FETCH_MS = 20000, CALL_MS = TASK_LEASE_MS / 2 };
+
+/* Whether an error has paused the export, or is likely to recur. */
+static bool is_failing(const void *data, const struct job *job)
+{
+    const struct op_call *call = data;
+    const struct daemon *jobs = call->context.jobs != NULL ? *call->context.jobs : NULL;
+
+    return job->failed || job_daemon_find(jobs, job)->round.hard_failures > 0;
+}
 
 /* The job's table, if the catalog serves it from this job and the user may read it. */
 static const struct table *listed_table(const struct op_call *call, const struct job *job,
@@ -18,7 +27,7 @@ static const struct table *listed_table(const struct op_call *call, const struct
     const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
 
     return job->kind == EXPORT_JOB && job->db == db->id && table_is_live(table) &&
-                   export_of(state, table, NULL) == job &&
+                   export_of(state, table, is_failing, call, NULL) == job &&
                    op_authorize(call, PRIV_SELECT, db->name, table->name, NULL) == 0
                ? table
                : NULL;
@@ -137,7 +146,7 @@ static int fetch_table(struct op_call *call, struct tg_errmsg *msg)
 
     if (err != 0 || (err = op_find_table(call, &table, msg)) != 0)
         return err;
-    const struct job *job = export_of(op_state(call), table, msg);
+    const struct job *job = export_of(op_state(call), table, is_failing, call, msg);
     if (job == NULL)
         return TG_NOT_FOUND;
     const struct job_nodes nodes = job_usable_nodes(&(struct job_view){

@@ -81,10 +81,15 @@ static int enter_folder(struct job_export *lake, struct lake_round *round, bool 
                         char location[EXPORT_LOCATION_BYTES], struct tg_errmsg *msg)
 {
     char *folder = lake->progress.folder;
-    const int err = folder[0] != '\0' ? 0
-                                      : lake_database_folder(&round->store, round->id, round->table,
-                                                             may_choose, folder, msg);
+    int err = 0;
 
+    if (folder[0] == '\0') { /* choosing one may load the state of another table */
+        const struct read_memory memory =
+            read_memory_begin(round->reader, round->user, round->store.s3.stop, true);
+
+        err = lake_database_folder(&round->store, round->id, round->table, may_choose, folder, msg);
+        read_memory_end(memory, err, msg);
+    }
     round->store.location = export_location_join(lake->location, folder, location);
     round->until = &lake->round.version;
     round->kept = lake->set.version;
