@@ -597,7 +597,7 @@ static int sweep(struct lake_location *l, bool may_delete, struct tg_errmsg *msg
     int err = sweep_folder(l, &s, "data/", msg);
     if (err == 0)
         err = sweep_folder(l, &s, "metadata/", msg);
-    if (err == 0 && may_delete && l->hides_state && s.has_data && !s.has_marker)
+    if (err == 0 && may_delete && s.has_data && !s.has_marker)
         err = mark_kept(l, msg);
     for (size_t at = 0; at < l->damaged.len; at += ICEBERG_NAME_BYTES)
         set_listed(&s, (const char *)l->damaged.data + at, false);

@@ -23,7 +23,8 @@
 #include "participant/export/lake_repair.h"
 #include "participant/export/lake_step.h"
 
-enum { REPAIRS_MAX = 4 }; /* in a round, which must not hide that files keep disappearing */
+/* A round must end with an error if files keep disappearing, or keep turning out damaged. */
+enum { REPAIRS_MAX = 4, BAD_FILES_MAX = 64 };
 
 struct exporter {
     const struct lake_round *round;
@@ -764,7 +765,7 @@ static int run_commits(struct exporter *r)
  * file that it could not read, means loading the state again. */
 static int run_attempts(struct exporter *r)
 {
-    for (;;) {
+    for (uint32_t bad_files = 0;;) {
         const version_t skipped = r->skipped;
         const size_t known_damage = r->location.damaged.len;
         bool found_bad_file = false;
@@ -775,7 +776,7 @@ static int run_attempts(struct exporter *r)
             found_bad_file = (err == TG_NOT_FOUND && !r->has_bad_file) ||
                              (err == TG_CORRUPT && r->location.damaged.len > known_damage);
         }
-        if (r->skipped == skipped && !found_bad_file) {
+        if (r->skipped == skipped && (!found_bad_file || bad_files++ == BAD_FILES_MAX)) {
             lake_location_close(&r->location);
             return err;
         }

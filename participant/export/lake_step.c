@@ -549,6 +549,8 @@ int lake_step_run(struct lake_step *step)
     if (step->location->state.timestamp_zone[0] != '\0')
         lake_record_zone(&step->location->state, point);
     int err = update_kept(w);
+    if (err == 0 && w->has_drop && step->round->keep_dropped_partitions)
+        err = lake_location_request_sweep(step->location, step->msg); /* for LAKE_KEPT_MARKER */
     if (err == 0)
         err = iceberg_schema_evolve(&step->location->state, contents, &point->schema,
                                     &w->files.field_ids, &cause);

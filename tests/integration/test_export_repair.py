@@ -185,6 +185,20 @@ def test_kept_files_of_the_first_commit_are_not_taken_for_garbage(shared):
     export.sql("STOP EXPORT @")
 
 
+def test_kept_files_are_marked_in_the_round_of_their_drop(shared):
+    with ObjectServer() as server:  # on S3, most commits put their sweep off
+        export = Export(
+            shared, "marked", DEFINITION, server, keep_dropped_partitions="true", interval=3600
+        )
+        export.insert(KEYS)
+        export.start().wait()
+        export.sql("ALTER TABLE @ DROP PARTITION p0")
+        export.sql("RESUME EXPORT @")
+        wait_until("the drop is exported", lambda: int(export.job()["Version"]) == 2)
+        assert "data/_tidegate-kept.text" in export.objects()
+        export.sql("STOP EXPORT @")
+
+
 def test_copy_of_old_metadata_deletes_no_kept_file(shared):
     export = Export(shared, "copied", DEFINITION, keep_dropped_partitions="true")
     export.insert([101])
