@@ -25,7 +25,8 @@ enum {
     OPERATIONS_DEFAULT = 200,
     BATCH = 20,
     SPAN_US = 120 * 1000 * 1000,
-    SEED_SECONDS_MAX = 120,
+    SEED_CPU_SECONDS_MAX = 120,
+    CHECK_SECONDS = 60,
     SHOWN_MAX = 20
 };
 
@@ -94,6 +95,34 @@ static void add_crash(struct sum *sum, uint64_t seed, int status)
     add(sum, &report);
 }
 
+/* Returns the CPU time of a process, or 0 if that is unknown. */
+static double cpu_s(pid_t process)
+{
+    struct timespec time;
+    clockid_t clock;
+
+    if (clock_getcpuclockid(process, &clock) != 0 || clock_gettime(clock, &time) != 0)
+        return 0;
+    return (double)time.tv_sec + (double)time.tv_nsec / 1e9;
+}
+
+/* Waits until the child reports or exits. Returns false if the child loops or is blocked. Only its
+ * CPU time counts, because a busy machine can make a seed take many times as long. */
+static bool await_report(pid_t child, int pipe_end)
+{
+    const double begun = cpu_s(child);
+    double last = begun;
+
+    while (poll(&(struct pollfd){.fd = pipe_end, .events = POLLIN}, 1, CHECK_SECONDS * 1000) == 0) {
+        const double now = cpu_s(child);
+
+        if (now <= last || now - begun > SEED_CPU_SECONDS_MAX)
+            return false;
+        last = now;
+    }
+    return true;
+}
+
 /* Returns the next seed to run. */
 static uint64_t fork_batch(struct sum *sum, uint64_t first, uint64_t last)
 {
@@ -108,8 +137,7 @@ static uint64_t fork_batch(struct sum *sum, uint64_t first, uint64_t last)
     close(ends[1]);
     uint64_t next = first;
     struct report report;
-    struct pollfd poll_ = {.fd = ends[0], .events = POLLIN};
-    while (poll(&poll_, 1, SEED_SECONDS_MAX * 1000) > 0 &&
+    while (await_report(child, ends[0]) &&
            read(ends[0], &report, sizeof report) == (ssize_t)sizeof report) {
         add(sum, &report);
         next = report.seed + 1;
