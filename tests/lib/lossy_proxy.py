@@ -3,7 +3,9 @@
 
     proxy.lose_response(b"txn_operation: commit")
 
-Each fault applies once, to the next request whose header contains the text."""
+Each fault applies once, to the next request whose header contains the text.
+
+With any protocol, the proxy can also slow, count, hold and cut the responses."""
 
 import contextlib
 import re
@@ -16,6 +18,7 @@ import time
 import tide
 
 REQUEST_LINE = re.compile(rb"(GET|PUT|POST|DELETE) /\S* HTTP/1\.1\r\n")
+POLL_S = 0.05
 
 
 class LossyProxy(socketserver.ThreadingTCPServer):
@@ -31,11 +34,31 @@ class LossyProxy(socketserver.ThreadingTCPServer):
         self.delay_s = 0  # of each request
         self.received = []  # the sizes of the pieces of all responses
         self.is_down = False  # closes each connection at its next request
+        self.rate = None  # bytes per second of the responses on each connection
+        self.held_text, self.is_holding = None, False  # see hold()
+        self.cuts = 0  # a connection ends when this changes
         threading.Thread(target=self.serve_forever, args=[0.01], daemon=True).start()
 
     def close(self):
         self.shutdown()
         self.server_close()
+
+    def received_bytes(self):
+        return sum(self.received)
+
+    def cut(self):
+        """Breaks the open connections. New ones are accepted."""
+        self.cuts += 1
+
+    @contextlib.contextmanager
+    def hold(self, text):
+        """Within the block, each response stops before the end of `text`. Yields a function that
+        waits until one has stopped."""
+        self.held_text, self.is_holding = text, False
+        try:
+            yield lambda: tide.wait_until(f"a response has {text}", lambda: self.is_holding)
+        finally:
+            self.held_text = None
 
     def lose_request(self, text, after=0):
         """Passes on about `after` bytes of the request."""
@@ -66,18 +89,41 @@ class LossyProxy(socketserver.ThreadingTCPServer):
 
 class Relay(socketserver.BaseRequestHandler):
     def handle(self):
+        self.cuts, self.last_piece = self.server.cuts, b""
         with contextlib.suppress(OSError), socket.create_connection(self.server.upstream) as server:
             for sock in self.request, server:
                 sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self.relay(self.request, server)
 
+    def is_cut(self):
+        return self.cuts != self.server.cuts
+
+    def delay(self, piece):
+        """Waits until the proxy's rate and hold() let a piece of a response pass."""
+        proxy = self.server
+        if rate := proxy.rate:
+            time.sleep(len(piece) / rate)
+        if (text := proxy.held_text) and text in self.last_piece[-len(text) :][1:] + piece:
+            proxy.is_holding = True
+            while proxy.held_text == text and not self.is_cut():
+                time.sleep(POLL_S)
+        self.last_piece = piece
+
     def relay(self, client, server):
         allowed = edit = None
-        while True:
-            source = select.select([server, client], [], [])[0][0]
-            if not (data := source.recv(1 << 20)):
+        while not self.is_cut():
+            rate = self.server.rate
+            # A slow response is always readable, and must not keep the client from being heard.
+            order = [client, server] if rate else [server, client]
+            if not (readable := select.select(order, [], [], POLL_S)[0]):
+                continue
+            source = readable[0]
+            if not (data := source.recv(int(rate * POLL_S) + 1 if rate else 1 << 20)):
                 return
             if source is server:
+                self.delay(data)
+                if self.is_cut():
+                    return
                 self.server.received.append(len(data))
                 client.sendall(edit(data) if edit else data)
                 if edit:

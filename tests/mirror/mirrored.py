@@ -13,10 +13,12 @@ import pyarrow as pa
 
 import iceberg_table
 import tide
+from lossy_proxy import LossyProxy
 
 NUMBERS = itertools.count()
 PLAIN_OUTPUT = """SET DateStyle = ISO; SET TimeZone = UTC; SET IntervalStyle = postgres;
     SET extra_float_digits = 1; SET bytea_output = hex; SET client_encoding = UTF8"""
+STAGING_PREFIX = "_mirror_"
 NATIVE = "boolean smallint integer bigint double date bytea timestamp".split()
 WITH_MODIFIER = "numeric(", "timestamp("
 
@@ -42,7 +44,7 @@ class Mirrored:
         self.url, self.slot = postgres.url(self.db), f"tidegate_{self.db}"
         self.log_path = Path(cluster.top, f"{self.db}.log")
         self.log_path.touch()
-        self.children = []
+        self.children, self.proxy = [], None
         postgres.sql(f"CREATE DATABASE {self.db}")
 
     def close(self):
@@ -51,6 +53,17 @@ class Mirrored:
             child.wait()
         print(self.log()[-4000:])
         self.run("--drop", status=None)
+        if self.proxy:
+            self.proxy.close()
+
+    def use_proxy(self, rate=None):
+        """Puts a LossyProxy between PostgreSQL and the mirrors that start from now on, and returns
+        it. `rate` is in bytes per second and connection."""
+        address = f"127.0.0.1:{self.postgres.port}"
+        self.proxy = LossyProxy(address)
+        self.proxy.rate = rate
+        self.url = self.url.replace(address, self.proxy.address)
+        return self.proxy
 
     def source(self, *transactions):
         return [self.postgres.sql(text, self.db) for text in transactions][-1]
@@ -107,19 +120,28 @@ class Mirrored:
                 tables[name] = columns, sorted(map(print_row, connection.execute(query)))
         return tables
 
-    def stored(self):
+    def table_names(self):
         listed = self.cluster.status(f"/api/_tables?db={self.db}")["tables"]
-        names = {entry["table"] for entry in listed} - {"_mirror"}
+        return {entry["table"] for entry in listed} - {"_mirror"}
+
+    def staging_tables(self):
+        return {name for name in self.table_names() if name.startswith(STAGING_PREFIX)}
+
+    def stored(self):
+        """The tables in Tidegate, without the mirror's own."""
+        names = (name for name in self.table_names() if not name.startswith(STAGING_PREFIX))
         return {name: iceberg_table.canonical(self.scan(name)[0]) for name in names}
 
     def wait_equal(self):
         expected = self.expected()
         tide.wait_until("both sides are equal", lambda: self.stored() == expected)
         self.wait_current()
+        tide.wait_until("no staging table is left", lambda: not self.staging_tables())
 
     def sync(self, *flags):
         """Catches up, compares all values, and returns the tables that were copied."""
         output = self.run("--once", *flags)
+        assert not self.staging_tables()
         stored, expected = self.stored(), self.expected()
         assert stored.keys() == expected.keys(), (stored.keys(), expected.keys())
         for name, (columns, rows) in expected.items():
