@@ -26,7 +26,7 @@ enum { MIRROR_TABLES_MAX = 1000 }; /* one transaction must be able to load them 
 
 enum table_state {
     TABLE_COPYING,  /* awaits a copy; its changes are ignored */
-    TABLE_SKIPPED,  /* cannot be published */
+    TABLE_SKIPPED,  /* has stopped, or was never mirrored; see `reason` */
     TABLE_ALTERING, /* gets its changes, but has later columns or an earlier name */
     TABLE_CURRENT,
     TABLE_REMOVED /* until the next commit deletes its row */
@@ -126,6 +126,10 @@ static inline bool mirror_table_needs_backlog(const struct mirror_table *table)
 struct mirror_table *position_find(const struct mirror *m, uint32_t oid);
 struct mirror_table *position_add(struct mirror *m, uint32_t oid, const char *name);
 void position_mark(struct mirror_table *table, enum table_state state, const char *reason);
+/* Stops a table after an error that concerns only that table, and logs `reason`, which says what
+ * to do. The table keeps its rows, and is not read again until something about it changes or the user
+ * asks. The caller aborts any transaction with a part of the failed load, and then commits. */
+void position_stop(struct mirror_table *table, const char *reason);
 unsigned position_count(const struct mirror *m, enum table_state state);
 void position_clear_changes(struct mirror_table *table);
 void position_clear(struct mirror *m);

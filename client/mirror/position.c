@@ -63,6 +63,12 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
         position_clear_changes(table);
 }
 
+void position_stop(struct mirror_table *table, const char *reason)
+{
+    log_warn("mirror", "table %s is not mirrored: %s", table->name, reason);
+    position_mark(table, TABLE_SKIPPED, reason);
+}
+
 unsigned position_count(const struct mirror *m, enum table_state state)
 {
     unsigned count = 0;
