@@ -18,7 +18,7 @@ from lossy_proxy import LossyProxy
 NUMBERS = itertools.count()
 PLAIN_OUTPUT = """SET DateStyle = ISO; SET TimeZone = UTC; SET IntervalStyle = postgres;
     SET extra_float_digits = 1; SET bytea_output = hex; SET client_encoding = UTF8"""
-STAGING_PREFIX = "_mirror_"
+STAGING_NAME = re.compile(r".+_copy_\d+")
 NATIVE = "boolean smallint integer bigint double date bytea timestamp".split()
 WITH_MODIFIER = "numeric(", "timestamp("
 
@@ -125,11 +125,11 @@ class Mirrored:
         return {entry["table"] for entry in listed} - {"_mirror"}
 
     def staging_tables(self):
-        return {name for name in self.table_names() if name.startswith(STAGING_PREFIX)}
+        return {name for name in self.table_names() if STAGING_NAME.fullmatch(name)}
 
     def stored(self):
         """The tables in Tidegate, without the mirror's own."""
-        names = (name for name in self.table_names() if not name.startswith(STAGING_PREFIX))
+        names = (name for name in self.table_names() if not STAGING_NAME.fullmatch(name))
         return {name: iceberg_table.canonical(self.scan(name)[0]) for name in names}
 
     def wait_equal(self):
