@@ -11,7 +11,6 @@
 #include "client/mirror/column_rules.h"
 #include "client/mirror/mirror.h"
 #include "common/base/log.h"
-#include "common/catalog/copy_name.h"
 
 static uint32_t listed_oid(const PGresult *list, int row)
 {
@@ -73,7 +72,8 @@ static int publish(struct mirror *m, const PGresult *list)
 
 void reconcile_staging_name(const struct mirror_table *table, char name[NAME_BYTES])
 {
-    copy_name_print(table->name, table->oid, name);
+    snprintf(name, NAME_BYTES, "%.48s_copy_%u", strlen(table->name) <= 48 ? table->name : "table",
+             table->oid);
 }
 
 static int remove_table(struct mirror *m, struct mirror_table *table)

@@ -7,7 +7,6 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
-#include "common/catalog/copy_name.h"
 
 static bool has_url(void *record)
 {
@@ -94,15 +93,7 @@ static bool list_has(const char *list, const char *table)
 
 bool job_excludes(const struct job *job, const char *table)
 {
-    const char *list = job->lake.excluded;
-    char original[NAME_BYTES];
-
-    if (list == NULL)
-        return false;
-    if (list_has(list, table))
-        return true;
-    /* A copy whose original is unknown may be that of an excluded table. */
-    return copy_name_parse(table, original) && (original[0] == '\0' || list_has(list, original));
+    return job->lake.excluded != NULL && list_has(job->lake.excluded, table);
 }
 
 bool job_has_envelope(const struct job *job)

@@ -91,6 +91,14 @@ static void set_exact(struct sql_lexer *lexer, struct statement *stmt, const cha
         sql_lexer_fail_at(lexer, TG_INVALID, "exact must be " EXACTNESS_CHOICES);
 }
 
+static void set_export(struct sql_lexer *lexer, struct statement *stmt, const char *value)
+{
+    stmt->sets_export = true;
+    stmt->is_unexported = strcasecmp(value, "false") == 0;
+    if (!stmt->is_unexported && !value_is_true(value))
+        sql_lexer_fail_at(lexer, TG_INVALID, "export must be true or false");
+}
+
 static bool is_schema_property(const char *name)
 {
     return strncasecmp(name, ROW_TTL_PREFIX, strlen(ROW_TTL_PREFIX)) == 0 ||
@@ -111,6 +119,8 @@ static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const
         set_erasure(lexer, stmt, value);
     } else if (strcasecmp(name, "exact") == 0) {
         set_exact(lexer, stmt, value);
+    } else if (strcasecmp(name, "export") == 0) {
+        set_export(lexer, stmt, value);
     } else if (ddl_tuning_is_property(name)) {
         ddl_no_effect(stmt, "%s", name);
     } else if (strcasecmp(name, DDL_BLOOM_PROPERTY) == 0) {
@@ -141,7 +151,7 @@ static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const
         return sql_lexer_fail_at(
             lexer, TG_UNSUPPORTED,
             "property '%s' cannot be changed; ALTER TABLE sets bloom_filter_columns, "
-            "clustering_loads, erasure_seconds, exact, replication_num, retention_seconds, "
+            "clustering_loads, erasure_seconds, exact, export, replication_num, retention_seconds, "
             "retention_versions, row_ttl.* and dynamic_partition.*",
             name);
     } else if (strcasecmp(name, "write_quorum") == 0) {

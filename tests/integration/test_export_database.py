@@ -209,11 +209,27 @@ def test_misspelled_exclusions_are_refused(shared):
 
 
 @pytest.mark.long
-def test_copies_of_excluded_tables(shared):
-    """The mirror rebuilds a table under such a name."""
-    others = {"a,b": 0, "c_copy_1": 1, "a_copy_": 2, "a_copy_1x": 3, "_copy_1": 4}
-    copies = "a_copy_16384", "table_copy_16385"
-    DatabaseExport(shared, "copied", *others, *copies, exclude_tables="a,b").start().wait(**others)
+def test_the_table_property(shared):
+    export = DatabaseExport(shared, "copied", "a,b", "a", "secret", "t", exclude_tables="a,b")
+    change = "ALTER TABLE {} SET ('export' = '{}')".format
+    assert "true or false" in export.sql(change("secret", "no"), fails=True)
+    export.sql(change("secret", "false"))
+    for table in "a", "secret", "t":
+        export.sql(f"CREATE TABLE new_{table} LIKE secret")
+        export.sql(f"INSERT INTO new_{table} VALUES (1, 7)")
+    export.start().wait(t=3, **{"a,b": 0})
+    assert export.read_set()["missing"] == []
+
+    for statement in change("t", "false"), "ALTER TABLE secret REPLACE WITH TABLE t":
+        assert "lake already includes table t" in export.sql(statement, fails=True)
+    export.sql("DROP TABLE `a,b`")
+    for table in "a", "secret", "t":
+        export.sql(
+            f"ALTER TABLE {table} REPLACE WITH TABLE new_{table} PROPERTIES ('swap' = 'false')"
+        )
+    export.wait(t=7)
+    export.sql(change("secret", "true"))
+    export.wait(t=7, secret=7)
 
 
 @pytest.mark.long

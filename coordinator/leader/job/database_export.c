@@ -87,7 +87,7 @@ struct database_survey database_export_survey(const struct state *state, const s
     if (live == HASH_CNT(hh_name, db->tables))
         return survey;
     for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
-        if (export_table_job(state, database, table) != NULL || job_excludes(database, table->name))
+        if (export_table_job(state, database, table) != NULL || export_omits(database, table))
             continue;
         survey.all_failed = NULL;
         if (export_check_room(state, table, 1, NULL) == 0)
@@ -135,7 +135,7 @@ void database_export_print_set(const struct state *state, const struct job *data
         const struct job *job = export_table_job(state, database, table);
         const uint64_t set_us = database->lake.set.time_us;
 
-        if (table->created_us < set_us && !job_excludes(database, table->name) &&
+        if (table->created_us < set_us && !export_omits(database, table) &&
             (job == NULL || job->created_us > set_us)) /* it was skipped */
             json_writer_str(&json, table->name);
     }
@@ -164,7 +164,7 @@ uint64_t database_export_list_names(const struct state *state, const struct job 
     for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
         if (bsearch(&table->id, in_set, count, sizeof *in_set, compare_u64) != NULL)
             continue;
-        struct export_name name = {.table = job_excludes(database, table->name) ? 0 : table->id};
+        struct export_name name = {.table = export_omits(database, table) ? 0 : table->id};
 
         memcpy(name.name, table->name, sizeof name.name);
         buf_append(names, &name, sizeof name);

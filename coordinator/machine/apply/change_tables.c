@@ -3,12 +3,14 @@
  * the earlier steps would leave, before the first takes effect.
  *
  * Only names change. Running reads, holds and history refer to a table by its id and follow it, while
- * grants refer to names and stay. For loads and jobs, see names.h. */
+ * grants refer to names and stay. For loads and jobs, see names.h. A replacement takes the property
+ * "export" of the table that it replaces, so that a rebuild neither exposes nor hides that table. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
+#include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/recycle_bin.h"
@@ -103,6 +105,9 @@ static int check_step(const struct state *state, const struct table_changes *cha
         return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", step->other);
     if (other == table)
         return tg_fail(msg, TG_INVALID, "table %s cannot replace itself", step->table);
+    if (table->is_unexported && export_check_unexported(state, other, msg) != 0)
+        return tg_wrap(msg, TG_REFUSED, "could not replace table %s, which is kept out of exports",
+                       step->table);
     set_new_name(net, database, other->name, step->table);
     net->is_replace = true;
     return 0;
@@ -134,6 +139,8 @@ static void apply_step(struct state *state, const struct table_change *step, uin
         return;
     }
     TG_CHECK(table != NULL && (other == NULL) == (step->action == TABLE_RENAME));
+    if (other != NULL)
+        other->is_unexported = table->is_unexported;
     if (step->action == TABLE_REPLACE)
         recycle_table(state, table, time_us, recycle_s);
     else

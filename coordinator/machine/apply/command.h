@@ -151,13 +151,15 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(SINCE(4, UINT(uint32_t)), erasure_seconds)
 RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
 
-#define COMMAND_ALTER_TABLE_FIELDS(F)             \
-    F(CHARS(NAME_BYTES), db)                      \
-    F(CHARS(NAME_BYTES), table)                   \
-    F(INLINE(request_key), key)                   \
-    F(RECORD(retention_change), retention)        \
-    F(ADDED(RECORD(dynamic_properties)), dynamic) \
-    F(SINCE(2, RANGE(uint8_t, 0, REPLICATION_MAX)), replication) /* 0: unchanged */
+#define COMMAND_ALTER_TABLE_FIELDS(F)                                               \
+    F(CHARS(NAME_BYTES), db)                                                        \
+    F(CHARS(NAME_BYTES), table)                                                     \
+    F(INLINE(request_key), key)                                                     \
+    F(RECORD(retention_change), retention)                                          \
+    F(ADDED(RECORD(dynamic_properties)), dynamic)                                   \
+    F(SINCE(2, RANGE(uint8_t, 0, REPLICATION_MAX)), replication) /* 0: unchanged */ \
+    F(SINCE(4, BOOL), sets_export)                                                  \
+    F(SINCE(4, BOOL), is_unexported)
 
 #define COMMAND_ALTER_SCHEMA_FIELDS(F)                   \
     F(CHARS(NAME_BYTES), db)                             \
@@ -194,7 +196,8 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(ADDED(RECORD(index_list)), indexes)                                                     \
     F(SINCE(2, BOOL), replication_grows)                                                      \
     F(SINCE(3, BOOL), is_import)                                                              \
-    F(SINCE(3, RANGE(uint32_t, 0, BUCKETS_MAX)), auto_buckets) /* 0 unless BUCKETS AUTO */
+    F(SINCE(3, RANGE(uint32_t, 0, BUCKETS_MAX)), auto_buckets) /* 0 unless BUCKETS AUTO */    \
+    F(SINCE(4, BOOL), is_unexported)
 
 /* Adds, drops or truncates partitions, all or none. Dropping and truncating use only the
  * partitions' names and, if set, their ids. */

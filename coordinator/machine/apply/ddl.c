@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/partitions.h"
@@ -204,6 +205,7 @@ static struct table *build_table(const struct database *database,
     table->replication_grows = command->replication_grows;
     table->write_all = command->write_all;
     table->occ = command->occ;
+    table->is_unexported = command->is_unexported;
     table->retention =
         (struct table_retention){.seconds = RETENTION_SECONDS_DEFAULT, .versions = 1};
     change_retention(table, &command->retention);
@@ -374,11 +376,15 @@ int apply_alter_table(struct state *state, const struct command_alter_table *com
         err = catalog_find_table(database, command->table, &table, &result->msg);
     if (err == 0)
         err = check_replication(state, table, command->replication, &result->msg);
+    if (err == 0 && command->is_unexported)
+        err = export_check_unexported(state, table, &result->msg);
     if (err == 0)
         err = change_dynamic(state, table, &command->dynamic, &result->msg);
     if (err != 0)
         return err;
     change_retention(table, &command->retention);
+    if (command->sets_export)
+        table->is_unexported = command->is_unexported;
     if (command->replication != 0) {
         table->replication_grows = false;
         replication_set_target(state, table, command->replication);

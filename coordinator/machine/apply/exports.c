@@ -103,6 +103,26 @@ const struct job *export_table_job(const struct state *state, const struct job *
     return NULL;
 }
 
+bool export_omits(const struct job *database, const struct table *table)
+{
+    return table->is_unexported || job_excludes(database, table->name);
+}
+
+int export_check_unexported(const struct state *state, const struct table *table,
+                            struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < table->retention.hold_count; i++) {
+        const struct job *job = export_with_hold(state, &table->retention.holds[i]);
+
+        if (job != NULL && job->lake.is_table_job)
+            return tg_fail(msg, TG_REFUSED,
+                           "export %s already includes table %s; add the table to the export's "
+                           "'exclude_tables', and wait until SHOW EXPORT no longer lists it",
+                           job->name, table->name);
+    }
+    return 0;
+}
+
 const struct table *export_current_table(const struct state *state, const struct job *definition,
                                          const struct job *job)
 {

@@ -34,6 +34,11 @@ bool export_may_release_history(const struct state *state, const struct job *job
 /* The table job that a database export has for the table, or NULL. */
 const struct job *export_table_job(const struct state *state, const struct job *database,
                                    const struct table *table);
+/* Whether a database export leaves the table out, by exclude_tables or by the table's property. */
+bool export_omits(const struct job *database, const struct table *table);
+/* TG_REFUSED if the table cannot get "export" = "false", because it already has a table job. */
+int export_check_unexported(const struct state *state, const struct table *table,
+                            struct tg_errmsg *msg);
 /* The table of an export, or NULL if the table is dropped or excluded. `definition` is the result of
  * jobs_definition() for the job. */
 const struct table *export_current_table(const struct state *state, const struct job *definition,

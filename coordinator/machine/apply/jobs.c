@@ -587,6 +587,7 @@ static void add_table_job(struct state *state, const struct job *database,
                       .target_count = 1,
                       .targets = &target,
                       .lake = {.location = database->lake.location, .is_table_job = true}};
+    TG_CHECK(!export_omits(database, table));
     memcpy(target.name, table->name, sizeof target.name);
     memcpy(job.name, database->name, sizeof job.name);
     inherit_settings(state, &job, database);
@@ -598,7 +599,7 @@ static bool would_miss_drop(const struct state *state, const struct job *job,
                             const struct table *table)
 {
     return job->lake.is_database && job->lake.keep_dropped_partitions && job->db == table->db &&
-           !job_excludes(job, table->name) && export_table_job(state, job, table) == NULL;
+           !export_omits(job, table) && export_table_job(state, job, table) == NULL;
 }
 
 int jobs_prepare_drop(struct state *state, const struct table *table, struct tg_errmsg *msg)
@@ -632,8 +633,8 @@ static bool add_table_jobs(struct state *state, const struct database *db, uint6
          table = table->hh_name.next) {
         const struct job *database = jobs_find(&state->jobs, id);
 
-        if (export_table_job(state, database, table) != NULL ||
-            job_excludes(database, table->name) || export_check_room(state, table, 1, NULL) != 0)
+        if (export_table_job(state, database, table) != NULL || export_omits(database, table) ||
+            export_check_room(state, table, 1, NULL) != 0)
             continue;
         add_table_job(state, database, table);
         added++;

@@ -205,7 +205,8 @@ struct table {
     bool replication_grows;   /* it was not given, and rises with the number of participants */
     bool write_all;
     bool occ;
-    bool purged; /* permanently deleted; kept while unfinished transactions reference it */
+    bool is_unexported; /* "export" = "false": no database export has a table job for it */
+    bool purged;        /* permanently deleted; kept while unfinished transactions reference it */
     struct recycled recycled;
     uint32_t recycled_partition_count;
     struct recycled_partition *recycled_partitions; /* owned */

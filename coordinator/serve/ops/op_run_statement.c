@@ -67,6 +67,7 @@ static void build_create_table(const struct op_call *call, struct command *comma
     }
     create->write_all = stmt->write_all;
     create->occ = stmt->occ;
+    create->is_unexported = stmt->is_unexported;
     create->retention = retention_of(stmt);
     create->comment = stmt->comment;
     create->partitions = stmt->partitions;
@@ -94,6 +95,8 @@ static void build_alter_table(const struct op_call *call, struct command *comman
     memcpy(alter->table, call->stmt.table, sizeof alter->table);
     alter->dynamic = call->stmt.dynamic;
     alter->replication = call->stmt.replication;
+    alter->sets_export = call->stmt.sets_export;
+    alter->is_unexported = call->stmt.is_unexported;
     alter->retention = retention_of(&call->stmt);
 }
 

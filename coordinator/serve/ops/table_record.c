@@ -41,6 +41,7 @@ uint32_t table_record_print(const struct table *table, struct buf *out)
                          .auto_buckets = table->has_auto_buckets ? table->default_buckets : 0,
                          .write_all = table->write_all,
                          .occ = table->occ,
+                         .is_unexported = table->is_unexported,
                          .comment = table->comment != NULL ? tg_must_strdup(table->comment) : NULL,
                          .retention = {.has_seconds = true,
                                        .seconds = table->retention.seconds,

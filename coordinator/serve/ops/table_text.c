@@ -259,6 +259,8 @@ void table_text_print_properties(const struct table *table, struct buf *out)
                    table->schema.dialect == TABLE_DIALECT_MYSQL ? "mysql" : "doris");
     if (table->schema.exact != EXACT_OFF)
         buf_printf(out, ",\n\"exact\" = \"%s\"", exactness_name(table->schema.exact));
+    if (table->is_unexported)
+        buf_append_str(out, ",\n\"export\" = \"false\"");
     print_ttl(table, out);
     if (table->retention.clustering_loads == CLUSTERING_OFF)
         buf_append_str(out, ",\n\"clustering_loads\" = \"off\"");
