@@ -6,6 +6,7 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 #include "client/mirror/column_rules.h"
+#include "client/mirror/failover.h"
 #include "client/mirror/identity_watch.h"
 #include "client/mirror/mirror.h"
 #include "common/base/checksum.h"
@@ -186,8 +187,13 @@ static int identify_source(struct mirror *m, bool *is_continued)
                        "URL if that server still runs",
                        m->target.db);
     const uint64_t timeline = strtoull(source_text(&m->stream, 1), NULL, 10);
-    *is_continued = m->source_id[0] != '\0' && timeline == m->timeline &&
+    *is_continued = m->source_id[0] != '\0' && timeline >= m->timeline &&
                     m->lsn <= source_parse_lsn(source_text(&m->stream, 2));
+    if (*is_continued && timeline > m->timeline &&
+        (err = failover_check_fork(m, timeline, is_continued)) != 0)
+        return err;
+    if (*is_continued && (err = failover_enable(m)) != 0)
+        return err;
     if (m->source_id[0] == '\0') /* oids and numbers of columns may mean something else now */
         FOR_EACH_TABLE (table, m)
             table->id = 0;
@@ -253,8 +259,8 @@ static int prepare_slot(struct command *command, struct mirror *m)
     log_info("mirror", "creating slot %s, once the source's running transactions have ended", slot);
     err = source_query(catalog,
                        "SET LOCAL lock_timeout = 0; SELECT lsn FROM "
-                       "pg_create_logical_replication_slot('%s', 'pgoutput')",
-                       slot);
+                       "pg_create_logical_replication_slot('%s', 'pgoutput'%s)",
+                       slot, failover_is_supported(m) ? ", failover => true" : "");
     m->lsn = source_parse_lsn(source_text(catalog, 0));
     m->last = (struct source_commit){.lsn = m->lsn};
     return err != 0 ? err : position_commit(m);

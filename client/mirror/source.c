@@ -284,19 +284,35 @@ int source_open(struct source *source, const char *url, bool replicates,
                 char *const settings[SETTING_COUNT], struct tg_errmsg *msg)
 {
     /* The URL overrides the entries before it. */
-    const char *const names[] = {
-        "fallback_application_name", "connect_timeout", "keepalives_idle", "keepalives_interval",
-        "tcp_user_timeout",          "dbname",          "replication",     NULL};
-    const char *const values[] = {
-        "tidegate-mirror", "10", "30", "10", "60000", url, replicates ? "database" : "false", NULL};
+    const char *const names[] = {"fallback_application_name",
+                                 "connect_timeout",
+                                 "keepalives_idle",
+                                 "keepalives_interval",
+                                 "tcp_user_timeout",
+                                 "target_session_attrs",
+                                 "dbname",
+                                 "replication",
+                                 NULL};
+    const char *const values[] = {"tidegate-mirror",
+                                  "10",
+                                  "30",
+                                  "10",
+                                  "60000",
+                                  "primary",
+                                  url,
+                                  replicates ? "database" : "false",
+                                  NULL};
 
     *source = (struct source){.conn = PQconnectdbParams(names, values, true), .msg = msg};
     if (PQstatus(source->conn) != CONNECTION_OK)
         return fail(source);
     const char *standby = PQparameterStatus(source->conn, "in_hot_standby");
-    if (PQserverVersion(source->conn) < 150000 || (standby != NULL && strcmp(standby, "on") == 0))
-        return tg_fail(msg, TG_INVALID,
-                       "the source must be a primary server of PostgreSQL 15 or later");
+    if (PQserverVersion(source->conn) < 150000)
+        return tg_fail(msg, TG_INVALID, "the source must be PostgreSQL 15 or later");
+    if (standby != NULL && strcmp(standby, "on") == 0) /* a failover may yet promote it */
+        return tg_fail(
+            msg, TG_UNREACHABLE,
+            "the source is a standby; name the primary in the URL, and omit target_session_attrs");
     int err = source_query(source, "%s", SESSION);
     for (int i = 0; err == 0 && i < SETTING_COUNT; i++)
         if (settings[i] != NULL)

@@ -39,13 +39,24 @@ class Postgres:
             nobody = pwd.getpwnam("nobody")
             os.chown(self.folder, nobody.pw_uid, nobody.pw_gid)
             self.owner |= {"user": nobody.pw_uid, "group": nobody.pw_gid}
-        options = "--username=postgres --auth=trust --no-locale --encoding=UTF8 --no-sync data"
-        command = [self.programs / "initdb", *options.split()]
-        subprocess.run(command, check=True, stdout=subprocess.DEVNULL, **self.owner)
+        self.create_data()
         with (self.folder / "data/postgresql.conf").open("a") as file:
             for name, value in (SETTINGS | {"port": self.port} | settings).items():
                 file.write(f"{name} = '{value}'\n")
         self.start()
+
+    def run(self, program, options):
+        command = [self.programs / program, *options.split()]
+        subprocess.run(command, check=True, stdout=subprocess.DEVNULL, **self.owner)
+
+    def create_data(self):
+        options = "--username=postgres --auth=trust --no-locale --encoding=UTF8 --no-sync data"
+        self.run("initdb", options)
+
+    def configure(self, name, value):
+        self.sql(f"ALTER SYSTEM SET {name} = '{value}'")
+        self.sql("SELECT pg_reload_conf()")
+        tide.wait_until(f"{name} is set", lambda: self.sql(f"SHOW {name}") == [(value,)])
 
     def start(self):
         def accepts():
@@ -82,3 +93,45 @@ class Postgres:
         self.kill()
         shutil.rmtree(self.folder)
         self.ports.close()
+
+
+class Standby(Postgres):
+    """A streaming standby of version 17 or later. The primary's failover slots wait for it from now on,
+    so give it a primary that no other test uses."""
+
+    def __init__(self, primary):
+        self.primary = primary
+        super().__init__(primary.version, hot_standby_feedback="on", wal_receiver_status_interval=1)
+        primary.configure("synchronized_standby_slots", "standby")
+
+    def create_data(self):
+        options = "--create-slot --slot=standby --write-recovery-conf --checkpoint=fast --no-sync"
+        self.run("pg_basebackup", f"{options} --pgdata=data --dbname={self.primary.url()}")
+
+    def url_of_both(self, db):
+        """Names the standby first."""
+        return f"postgres://postgres@127.0.0.1:{self.port},127.0.0.1:{self.primary.port}/{db}"
+
+    def wait_replayed(self):
+        [(lsn,)] = self.primary.sql("SELECT pg_current_wal_flush_lsn()")
+        replayed = f"SELECT 1 WHERE pg_last_wal_replay_lsn() >= '{lsn}'"
+        tide.wait_until("the standby has caught up", lambda: self.sql(replayed))
+
+    def synchronize(self, slot, advance=lambda: None):
+        """Returns once the slot would survive a promotion. The first time, its consumer must pass the
+        standby's oldest position, so it must be running, or `advance` must run it."""
+        kept = f"SELECT 1 FROM pg_replication_slots WHERE slot_name = '{slot}' AND NOT temporary"
+
+        def is_kept():
+            self.primary.sql("SELECT pg_log_standby_snapshot()")
+            advance()
+            self.wait_replayed()
+            return self.sql(kept)
+
+        self.configure("sync_replication_slots", "on")
+        tide.wait_until("the slot is synchronized", is_kept, every=0.2)
+
+    def promote(self):
+        """Kills the primary, and takes its place."""
+        self.primary.kill()
+        assert self.sql("SELECT pg_promote()") == [(True,)]
