@@ -23,7 +23,7 @@ struct old_row {
 struct moved_row {
     UT_hash_handle hh;
     char *route;    /* that reads it */
-    char *values[]; /* by column, as the stream would send them; NULL if unknown or NULL */
+    char *values[]; /* by column; NULL if unknown, and "" if empty or NULL */
 };
 
 struct converter {
@@ -34,6 +34,8 @@ struct converter {
     uint32_t sent_count;
     int places[PG_COLUMNS_MAX];
     struct buf labels[PG_COLUMNS_MAX]; /* "name": */
+    struct buf stored_lists[PG_COLUMNS_MAX], scratch;
+    uint64_t invalid_count;
     /* The present change, by column. */
     struct pg_value before[PG_COLUMNS_MAX], after[PG_COLUMNS_MAX];
     bool at_end, deletes, writes, lacks_values;
@@ -155,16 +157,19 @@ static int collect_moved(struct converter *c)
 
 static void set_value(struct converter *c, char **value, struct slice text)
 {
-    c->moved_bytes += text.len - (*value != NULL ? strlen(*value) : 0);
+    c->moved_bytes += text.len + 1 - (*value != NULL ? strlen(*value) + 1 : 0);
     free(*value);
-    *value = text.len > 0 ? strndup((const char *)text.data, text.len) : NULL;
-    TG_CHECK_MEMORY(text.len == 0 || *value != NULL);
+    *value = text.len > 0 ? strndup((const char *)text.data, text.len) : strdup("");
+    TG_CHECK_MEMORY(*value != NULL);
 }
 
 static void forget_values(struct converter *c, struct moved_row *row)
 {
-    for (uint32_t i = 0; row != NULL && i < c->d->count; i++)
-        set_value(c, &row->values[i], slice_of(NULL, 0));
+    for (uint32_t i = 0; row != NULL && i < c->d->count; i++) {
+        c->moved_bytes -= row->values[i] != NULL ? strlen(row->values[i]) + 1 : 0;
+        free(row->values[i]);
+        row->values[i] = NULL;
+    }
 }
 
 static bool take_stored(void *data, const struct json_value *row)
@@ -173,8 +178,9 @@ static bool take_stored(void *data, const struct json_value *row)
 
     for (uint32_t i = 0; i < c->d->count; i++)
         if (c->after[i].kind == PG_UNCHANGED && c->fetching->values[i] == NULL)
-            set_value(c, &c->fetching->values[i],
-                      json_value_text(json_value_get(row, c->d->columns[i].name)));
+            set_value(
+                c, &c->fetching->values[i],
+                value_from_stored(json_value_get(row, c->d->columns[i].name), &c->scratch).text);
     return true;
 }
 
@@ -190,9 +196,11 @@ static int fill_unchanged(struct converter *c, struct moved_row *old)
             (err = target_read(&c->m->target, c->table->name, old->route, take_stored, c, NULL)) !=
                 0)
             return err;
-        if (old->values[i] == NULL)
+        /* An unchanged value is large, so only --invalid-as-null explains a stored NULL. */
+        const bool is_null = old->values[i] != NULL && old->values[i][0] == '\0';
+        if (old->values[i] == NULL || (is_null && !c->d->columns[i].format.invalid_as_null))
             return needs_copy(c, "a row has changed its key, and its old values were not found");
-        c->after[i] = (struct pg_value){PG_TEXT, slice_str(old->values[i])};
+        c->after[i] = (struct pg_value){is_null ? PG_NULL : PG_TEXT, slice_str(old->values[i])};
     }
     return 0;
 }
@@ -205,17 +213,22 @@ static int print_row(struct converter *c, const struct pg_value *row, bool delet
 
     for (uint32_t i = 0; i < c->d->count; i++) {
         const struct source_column *column = &c->d->columns[i];
-        const struct slice text = row[i].text;
+        struct pg_value value;
 
         if (row[i].kind == PG_UNCHANGED || (deletes && column->key == 0))
             continue;
+        const int err = definition_convert_value(c->d, row, i, &value, &c->scratch,
+                                                 &c->invalid_count, &c->m->msg);
+        if (err != 0)
+            return err;
+        const struct slice text = value.text;
         buf_append_u8(out, separator);
         separator = ',';
         buf_append(out, c->labels[i].data, c->labels[i].len);
-        if (row[i].kind == PG_NULL)
+        if (value.kind == PG_NULL)
             buf_append_str(out, "null");
-        else if (!source_column_holds(column, text))
-            return definition_refuse_value(c->d, row, i, &c->m->msg);
+        else if (column->type.kind == TYPE_ARRAY)
+            buf_append(out, text.data, text.len);
         else if (column->type.kind == TYPE_VARBINARY)
             buf_printf(out, "\"0x%.*s\"", (int)text.len - 2, text.data + 2);
         else
@@ -259,9 +272,8 @@ static struct old_row *find_old(const struct converter *c, const struct pg_value
 
     *hash = 0;
     for (uint32_t i = 0; i < c->d->count; i++)
-        *hash =
-            checksum64((uint64_t[]){*hash, definition_hash_value(c->d->columns[i].type, row[i])},
-                       2 * sizeof *hash);
+        *hash = checksum64((uint64_t[]){*hash, value_hash(&c->d->columns[i].format, row[i])},
+                           2 * sizeof *hash);
     HASH_FIND(hh, c->old_rows, hash, sizeof *hash, found);
     return found;
 }
@@ -292,7 +304,7 @@ static bool keep_stored(void *data, const struct json_value *row)
     struct converter *c = data;
 
     c->stored_count++;
-    definition_split_row(c->d, row, c->after);
+    definition_split_row(c->d, row, c->after, c->stored_lists);
     const int err = print_unless_old(c, &c->kept, &c->kept_count);
     TG_CHECK_MEMORY(c->kept.err == 0);
     return err == 0 && may_rewrite(c);
@@ -367,7 +379,7 @@ static int check_partitions(struct converter *c)
     return 0;
 }
 
-int changes_load(struct mirror *m, const struct mirror_table *table)
+int changes_load(struct mirror *m, struct mirror_table *table)
 {
     const struct table_changes *changes = &table->changes;
     struct converter *c = tg_must_calloc(1, sizeof *c);
@@ -400,6 +412,7 @@ int changes_load(struct mirror *m, const struct mirror_table *table)
     if (err == 0)
         err =
             target_load(&m->target, table->name, headers, rewrites ? produce_keyless : produce, c);
+    table->changes.invalid_count = c->invalid_count;
 
     for (struct old_row *row = c->old_rows, *next; row != NULL; row = next) {
         next = row->hh.next;
@@ -413,8 +426,11 @@ int changes_load(struct mirror *m, const struct mirror_table *table)
         free(row->route);
         free(row);
     }
-    for (uint32_t i = 0; i < c->d->count; i++)
+    for (uint32_t i = 0; i < c->d->count; i++) {
         buf_close(&c->labels[i]);
+        buf_close(&c->stored_lists[i]);
+    }
+    buf_close(&c->scratch);
     buf_close(&c->reader.loaded);
     buf_close(&c->route);
     buf_close(&c->kept);

@@ -35,7 +35,8 @@ static const char RELATIONS[] =
 /* Adds the copy in tidegate.copied_rules. Either side may have been restored to an earlier state, so a
  * column is covered if either covers it. */
 static const char MERGE_COPY[] =
-    "SELECT flag, entry, c.source, c.exempt, "
+    "SELECT flag, entry, c.source, c.exempt, greatest(c.priority, r.priority) AS priority, "
+    "  CASE WHEN r.priority > c.priority THEN r.as_type ELSE c.as_type END AS as_type, "
     "  ARRAY(SELECT DISTINCT unnest(c.covered || r.covered)) AS covered, "
     "  ARRAY(SELECT DISTINCT unnest(c.suspects || r.suspects)) AS suspects, "
     "  ARRAY(SELECT DISTINCT unnest(c.present || r.present)) AS present, "
@@ -140,12 +141,21 @@ static const char RELEASE[] = WITH_NAMED
     "  FROM rule JOIN (SELECT flag, entry, array_agg(id) AS ids FROM named GROUP BY 1, 2) released "
     "    USING (flag, entry)) rest";
 
-/* Applies --as-null or --as-text, as tidegate.flag says. */
+/* Applies the flag that tidegate.flag names. */
 static const char ADD[] =
     "SELECT flag, entry, (TABLE this_source) AS source, covered || ids AS covered "
     "FROM (SELECT current_setting('tidegate.flag') AS flag, item AS entry, array_agg(id) AS ids "
     "  FROM given JOIN spelled ON spelling = item AND is_selected GROUP BY item) matched "
     "LEFT JOIN rule USING (flag, entry)";
+
+/* Gives each given entry its type from tidegate.given_types. The choice that was made last applies. */
+static const char SET_TYPES[] =
+    "SELECT DISTINCT ON (entry) 'as_type' AS flag, entry, as_type, "
+    "  (SELECT coalesce(max(priority), 0) FROM rule) + place AS priority "
+    "FROM unnest(string_to_array(current_setting('tidegate.given'), ','), "
+    "    string_to_array(current_setting('tidegate.given_types'), ' ')) "
+    "  WITH ORDINALITY choice (entry, as_type, place) "
+    "WHERE entry <> '' ORDER BY entry, place DESC";
 
 static const char EMPTY_RULE[] =
     "{\"covered\": [], \"exempt\": [], \"suspects\": [], \"table_names\": [], "
@@ -195,7 +205,7 @@ static int keep_rules(struct mirror *m)
         query(m, "SELECT *, octet_length(convert_to(json_build_array(rules, as_text, as_null, "
                  "  current_setting('tidegate.tables'))::text, 'UTF8')) "
                  "FROM (SELECT current_setting('tidegate.column_rules') AS rules, "
-                 "  string_agg(DISTINCT name, ',') FILTER (WHERE flag = 'as_text') AS as_text, "
+                 "  string_agg(DISTINCT name, ',') FILTER (WHERE as_type = 'STRING') AS as_text, "
                  "  string_agg(DISTINCT name, ',') FILTER (WHERE flag = 'as_null') AS as_null "
                  "  FROM rule, unnest(present) name) settings");
 
@@ -203,7 +213,7 @@ static int keep_rules(struct mirror *m)
         return err;
     if (strtoull(source_text(&m->catalog, 3), NULL, 10) > SETTINGS_BYTES_MAX)
         return tg_fail(&m->msg, TG_INVALID,
-                       "the columns of --as-null and --as-text take over %d KiB with their "
+                       "the columns that flags have named take over %d KiB with their "
                        "partitions and former names; divide the tables among new mirrors",
                        SETTINGS_BYTES_MAX >> 10);
     for (int i = 0; i < (int)(sizeof settings / sizeof settings[0]); i++) {
@@ -224,14 +234,15 @@ static const char CONVERT_LISTS[] =
     "  FROM jsonb_each(current_setting('tidegate.saved')::jsonb) tables (oid, d), "
     "    jsonb_array_elements(d -> 'columns') c) "
     "SELECT DISTINCT ON (flag, entry) flag, entry, current_setting('tidegate.source') AS source, "
-    "  ARRAY[entry] AS present, "
+    "  ARRAY[entry] AS present, as_type, 0 AS priority, "
     "  array_remove(ARRAY[table_name], NULL) AS table_names, "
     "  array_remove(ARRAY[column_name], NULL) AS column_names, "
     "  array_remove(ARRAY[id], NULL) || ARRAY(SELECT oid[1]::int8 << 16 "
     "    FROM regexp_matches(d ->> 'partitions', '[(]([0-9]+)', 'g') oid) AS covered, "
     "  ARRAY(SELECT entry WHERE id IS NULL) AS unresolved "
-    "FROM unnest(ARRAY['as_text', 'as_null']) flag, "
-    "  unnest(string_to_array(current_setting('tidegate.' || flag), ',')) entry "
+    "FROM (VALUES ('as_text', 'as_type', 'STRING'), ('as_null', 'as_null', NULL)) "
+    "    lists (list, flag, as_type), "
+    "  unnest(string_to_array(current_setting('tidegate.' || list), ',')) entry "
     "  LEFT JOIN saved USING (entry) WHERE entry <> ''";
 
 static int convert_lists(struct mirror *m)
@@ -267,32 +278,107 @@ static int release_columns(struct mirror *m, const char *list)
         (err = query(m, WITH_NAMED "TABLE given EXCEPT SELECT item FROM named")) != 0)
         return err;
     if (PQntuples(m->catalog.result) > 0)
-        return tg_fail(&m->msg, TG_INVALID,
-                       "no column '%s' is left out, held back or stored as text; give --as-is the "
-                       "column's present name, or omit the entry",
-                       source_text(&m->catalog, 0));
+        return tg_fail(
+            &m->msg, TG_INVALID,
+            "no column '%s' is left out, held back or converted by a flag; give --as-is the "
+            "column's present name, or omit the entry",
+            source_text(&m->catalog, 0));
     return update_rules(m, RELEASE);
 }
 
 /* An entry that has a rule need not match any longer, so a service restarts after a rename. */
-static int add_columns(struct mirror *m, int setting, const char *list)
+static int add_columns(struct mirror *m, const char *flag, const char *list)
 {
     int err;
 
     if (list == NULL)
         return 0;
-    if ((err = source_set(&m->catalog, "flag", source_setting_names[setting])) != 0 ||
+    if ((err = source_set(&m->catalog, "flag", flag)) != 0 ||
         (err = source_set(&m->catalog, "given", list)) != 0 || (err = update_rules(m, ADD)) != 0 ||
         (err = query(m, "SELECT item FROM given WHERE item <> '' EXCEPT SELECT entry FROM rule "
                         "WHERE flag = current_setting('tidegate.flag')")) != 0)
         return err;
     if (PQntuples(m->catalog.result) > 0)
         return tg_fail(&m->msg, TG_INVALID,
-                       "no selected table has a column '%s'; give %s the present name as "
+                       "no selected table has a column '%s'; give the present name as "
                        "TABLE.COLUMN or SCHEMA.TABLE.COLUMN, without quotes, and check --tables",
-                       source_text(&m->catalog, 0),
-                       setting == SETTING_AS_NULL ? "--as-null" : "--as-text");
+                       source_text(&m->catalog, 0));
     return 0;
+}
+
+/* Splits a list of COLUMN=TYPE. Appends each column with a comma, and each type with a space. */
+static int split_types(const char *list, struct buf *columns, struct buf *types,
+                       struct tg_errmsg *msg)
+{
+    for (const char *at = list, *end; at != NULL && *at != '\0'; at = end + (*end == ',')) {
+        struct column_type type;
+
+        end = strchrnul(at, ',');
+        const char *sign = memrchr(at, '=', (size_t)(end - at));
+        const bool is_comma_in_type =
+            *end == ',' && sign != NULL && memchr(sign, '(', (size_t)(end - sign)) != NULL;
+        if (is_comma_in_type)
+            end = strchrnul(end + 1, ',');
+        if (sign == NULL || sign == at ||
+            !value_parse_type(slice_of(sign + 1, (size_t)(end - sign - 1)), &type))
+            return tg_fail(
+                msg, TG_INVALID,
+                "could not read '%.*s' in --as-type; write TABLE.COLUMN=TYPE with STRING, "
+                "SMALLINT, INT, BIGINT, or DECIMAL(p,s) of up to %d digits. For an array, "
+                "name the number type of its elements",
+                (int)(end - at), at, DECIMAL_PRECISION_MAX);
+        buf_printf(columns, "%.*s,", (int)(sign - at), at);
+        type_print_name(type, types);
+        buf_append_u8(types, ' ');
+    }
+    return 0;
+}
+
+/* Applies --as-type, and then --as-text, which errors advise adding to the other flags. */
+static int add_types(struct mirror *m, const struct column_flags *flags)
+{
+    struct buf columns = BUF_INIT, types = BUF_INIT;
+    int err = split_types(flags->as_type, &columns, &types, &m->msg);
+
+    for (const char *at = flags->as_text; at != NULL && *at != '\0'; at += *at == ',') {
+        const int len = (int)strcspn(at, ",");
+
+        buf_printf(&columns, "%.*s,", len, at);
+        buf_append_str(&types, "STRING ");
+        at += len;
+    }
+    TG_CHECK_MEMORY(buf_cstr(&columns) != NULL && buf_cstr(&types) != NULL);
+    if (err == 0 && columns.len > 0 && (err = add_columns(m, "as_type", buf_cstr(&columns))) == 0 &&
+        (err = source_set(&m->catalog, "given_types", buf_cstr(&types))) == 0)
+        err = update_rules(m, SET_TYPES);
+    buf_close(&columns);
+    buf_close(&types);
+    return err;
+}
+
+/* Applies --invalid-as-null, and refuses a new entry for a column of a key. A rule whose column joins
+ * the key later stays, so that a service still restarts, but has no effect. */
+static int add_invalid_as_null(struct mirror *m, const char *list)
+{
+    int err;
+
+    if (list == NULL)
+        return 0;
+    if ((err = source_set(&m->catalog, "given", list)) != 0 ||
+        (err =
+             query(m, "SELECT item FROM given JOIN spelled ON spelling = item "
+                      "  JOIN pg_class ON oid = attrelid JOIN pg_index ON indrelid = oid "
+                      "WHERE CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END "
+                      "  AND id & 65535 = ANY ((indkey::int2[])[0:indnkeyatts - 1]) "
+                      "EXCEPT SELECT entry FROM rule WHERE flag = 'invalid_as_null'")) != 0)
+        return err;
+    if (PQntuples(m->catalog.result) > 0)
+        return tg_fail(
+            &m->msg, TG_INVALID,
+            "column %s is in its table's key, which cannot be NULL; name it in --as-text "
+            "instead of --invalid-as-null",
+            source_text(&m->catalog, 0));
+    return add_columns(m, "invalid_as_null", list);
 }
 
 static int refuse_unresolved(struct mirror *m)
@@ -308,9 +394,8 @@ static int refuse_unresolved(struct mirror *m)
     return tg_fail(&m->msg, TG_INVALID,
                    "database %s remembers columns of --%s that the source lacks; check the URL. "
                    "A column that was renamed is copied as it is, unless you add --%s "
-                   "TABLE.NEW_NAME. Then add "
-                   "--once --as-is %s",
-                   m->target.db, flag, flag, names);
+                   "TABLE.NEW_NAME%s. Then add --once --as-is %s",
+                   m->target.db, flag, flag, strcmp(flag, "as-type") == 0 ? "=TYPE" : "", names);
 }
 
 /* Sets tidegate.copied_rules to the rules that position_stamp() has written, if there are any. */
@@ -332,7 +417,9 @@ int column_rules_start(struct mirror *m, const struct column_flags *flags)
     const bool has_rules = saved[0] != '\0';
     const bool has_lists =
         m->settings[SETTING_AS_TEXT][0] != '\0' || m->settings[SETTING_AS_NULL][0] != '\0';
-    const bool has_flags = flags->as_text != NULL || flags->as_null != NULL || flags->as_is != NULL;
+    const bool has_flags = flags->as_type != NULL || flags->as_text != NULL ||
+                           flags->invalid_as_null != NULL || flags->as_null != NULL ||
+                           flags->as_is != NULL;
     bool has_copy = false;
     int err = source_set(&m->catalog, source_setting_names[SETTING_COLUMN_RULES], saved);
 
@@ -345,9 +432,9 @@ int column_rules_start(struct mirror *m, const struct column_flags *flags)
         return err;
     if ((err = update_rules(m, CHANGE_SOURCE)) != 0 || (err = update_rules(m, RESOLVE)) != 0 ||
         (err = release_columns(m, flags->as_is)) != 0 || (err = refuse_unresolved(m)) != 0 ||
-        (err = add_columns(m, SETTING_AS_TEXT, flags->as_text)) != 0 ||
-        (err = add_columns(m, SETTING_AS_NULL, flags->as_null)) != 0 ||
-        (err = follow_catalog(m)) != 0)
+        (err = add_types(m, flags)) != 0 ||
+        (err = add_invalid_as_null(m, flags->invalid_as_null)) != 0 ||
+        (err = add_columns(m, "as_null", flags->as_null)) != 0 || (err = follow_catalog(m)) != 0)
         return err;
     return keep_rules(m);
 }

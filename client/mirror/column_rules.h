@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps each entry of --as-null and --as-text attached to its columns while the source changes.
+/* Keeps each entry of a flag such as --as-null attached to its columns while the source changes.
  *
  * The functions query m->catalog. On success they leave the rules in that session, where
  * source_read_tables() uses them, and in m->settings, which the next commit saves. After an error
@@ -9,9 +9,9 @@
 
 #include "client/mirror/mirror.h"
 
-/* Comma-separated lists of [SCHEMA.]TABLE.COLUMN. Each may be NULL. */
+/* Comma-separated lists of [SCHEMA.]TABLE.COLUMN. Each may be NULL. In `as_type`, =TYPE follows each entry. */
 struct column_flags {
-    const char *as_text, *as_null, *as_is;
+    const char *as_type, *as_text, *as_null, *invalid_as_null, *as_is;
 };
 
 /* Applies the flags to the rules that position_read() has found, merged with the source's copy.

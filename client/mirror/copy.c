@@ -9,6 +9,7 @@
 
 struct copy {
     struct mirror *m;
+    struct mirror_table *table;
     struct definition *definition;
     struct buf scratch;
     uint64_t rows;
@@ -95,18 +96,13 @@ static int produce(void *data, struct buf *out, uint64_t *rows)
         return tg_wrap(&m->msg, err, "could not copy table %s", d->name);
     if (err != 0 || line.len == 0)
         return err;
-    for (uint32_t i = 0; i < d->count && row->count == d->count; i++)
-        if (row->values[i].kind == PG_TEXT &&
-            !source_column_holds(&d->columns[i], row->values[i].text))
-            return definition_refuse_value(d, row->values, i, &m->msg);
     /* A load must not take the first value for a byte order mark or the start of a compressed file. */
     if ((*rows)++ == 0)
         buf_append_str(out, "skipped\n");
-    buf_append(out, line.data, line.len);
     m->copied_bytes += line.len;
     if (copy->rows++ % 256 == 0)
         progress_bar_show(&m->bar, m->copied_bytes);
-    return 0;
+    return definition_append_copy_line(d, line, row, out, &copy->table->invalid_count, &m->msg);
 }
 
 static int load_rows(struct copy *copy, const char *name, bool overwrites)
@@ -168,7 +164,7 @@ static int load_new_table(struct copy *copy, struct mirror_table *table)
  * transaction, so that after a lost slot they go from one state of the source to another. */
 static int copy_table(struct mirror *m, struct mirror_table *table)
 {
-    struct copy copy = {.m = m};
+    struct copy copy = {.m = m, .table = table};
     int err = copy_lock_table(m, table->oid, &copy.definition);
 
     if (copy.definition == NULL)

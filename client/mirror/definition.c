@@ -9,7 +9,8 @@
 #include "client/client.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
-#include "common/base/checksum.h"
+#include "common/base/utf8.h"
+#include "common/types/type_widen.h"
 
 enum {
     OID_BOOL = 16,
@@ -59,6 +60,35 @@ static struct column_type choose_type(uint64_t oid, uint64_t modifier, bool is_k
     return type;
 }
 
+static bool is_number(uint64_t oid)
+{
+    return oid == OID_INT2 || oid == OID_INT4 || oid == OID_INT8 || oid == OID_NUMERIC ||
+           oid == OID_FLOAT4 || oid == OID_FLOAT8;
+}
+
+/* Sets the type and the format of a column from its entry in the definition. */
+static void choose_format(const struct json_value *entry, struct source_column *column)
+{
+    const struct json_value *element = json_value_get(entry, "element");
+    const bool is_key = column->key != 0, is_list = element != NULL && !is_key;
+    const struct json_value *scalar = is_list ? element : entry;
+    const uint64_t base = client_json_uint(scalar, "base");
+    /* An element in Tidegate can neither be binary nor have a zone. Text keeps both. */
+    const bool is_text_element = is_list && (base == OID_BYTEA || base == OID_TIMESTAMPTZ);
+    struct value_format *format = &column->format;
+
+    format->is_chosen =
+        value_parse_type(slice_str(client_json_str(entry, "as_type", "")), &format->scalar);
+    if (!format->is_chosen)
+        format->scalar = choose_type(is_text_element ? OID_TEXT : base,
+                                     client_json_uint(scalar, "modifier"), is_key);
+    format->delimiter = is_list ? (uint8_t)client_json_str(element, "delimiter", ",")[0] : 0;
+    format->is_number = is_number(base);
+    format->invalid_as_null = !is_key && client_json_uint(entry, "invalid_as_null") != 0;
+    column->type = is_list ? (struct column_type){.kind = TYPE_ARRAY} : format->scalar;
+    column->is_instant = base == OID_TIMESTAMPTZ && column->type.kind == TYPE_DATETIME;
+}
+
 static size_t count_labels(const struct source_column *column)
 {
     return column->labels != NULL ? json_value_count(column->labels) : 0;
@@ -96,9 +126,7 @@ struct definition *definition_parse(const char *text)
         column->key = (uint32_t)client_json_uint(entry, "key");
         column->is_nulled = client_json_uint(entry, "nulled") != 0;
         column->initial = column->is_nulled ? NULL : client_json_str(entry, "initial", NULL);
-        column->type = choose_type(client_json_uint(entry, "base"),
-                                   client_json_uint(entry, "modifier"), column->key != 0);
-        column->is_instant = client_json_uint(entry, "base") == OID_TIMESTAMPTZ;
+        choose_format(entry, column);
         column->labels = json_value_get(entry, "labels");
         column->labeled_by = client_json_str(entry, "labeled_by", "");
         d->label_count += count_labels(column);
@@ -119,21 +147,15 @@ void definition_free(struct definition *definition)
 
 /* ---- Values ---- */
 
+enum { EXCERPT_BYTES = 48 }; /* of a value in a message */
+
 bool source_column_holds(const struct source_column *column, struct slice text)
 {
-    switch (column->type.kind) {
-    case TYPE_DATE:
-    case TYPE_DATETIME: /* not infinite, after 9999 or BC */
-        return text.len >= 10 && text.data[4] == '-' && text.data[text.len - 1] != 'C';
-    case TYPE_DECIMAL:
-        return text.len > 0 && isdigit(text.data[text.len - 1]);
-    case TYPE_VARBINARY:
-        return text.len >= 2 && (text.len - 2) / 2 <= column->type.length;
-    case TYPE_VARCHAR:
-        return text.len <= column->type.length;
-    default:
-        return text.len <= STRING_BYTES_MAX;
-    }
+    struct buf scratch = BUF_INIT;
+    const enum value_fault fault = value_convert(&column->format, &text, &scratch);
+
+    buf_close(&scratch);
+    return fault == VALUE_FITS;
 }
 
 bool source_column_has_label(const struct source_column *column, struct pg_value value)
@@ -156,69 +178,144 @@ static void append_escaped(struct buf *out, const char *name)
     }
 }
 
-int definition_refuse_value(const struct definition *d, const struct pg_value *row, uint32_t column,
-                            struct tg_errmsg *msg)
+/* Appends the start of a value, for a message. */
+static void append_excerpt(struct buf *out, struct slice text)
+{
+    const size_t len = utf8_prefix_len(text.data, text.len, EXCERPT_BYTES);
+
+    buf_printf(out, "%.*s%s", (int)len, text.data, len < text.len ? "..." : "");
+}
+
+static void print_fault(const struct source_column *column, struct slice text,
+                        enum value_fault fault, struct buf *out)
+{
+    if (fault == VALUE_TOO_LONG) {
+        buf_append_str(out, "a value of this length");
+    } else if (fault == VALUE_NOT_A_LIST) {
+        buf_append_str(out, "an array that has several dimensions or does not start at 1");
+    } else {
+        append_excerpt(out, text);
+        if (column->format.is_chosen) {
+            buf_append_str(out, " unchanged as ");
+            type_print_name(column->format.scalar, out);
+        }
+    }
+}
+
+/* Describes a value that its column cannot store, and the flags that get past it. */
+static int refuse_value(const struct definition *d, const struct pg_value *row, uint32_t column,
+                        enum value_fault fault, struct tg_errmsg *msg)
 {
     const struct source_column *c = &d->columns[column];
-    const bool is_long = type_is_bytes(c->type);
-    struct buf key = BUF_INIT, name = BUF_INIT;
-    char value[48] = "a value of this length";
+    struct buf key = BUF_INIT, name = BUF_INIT, rest = BUF_INIT;
 
-    for (uint32_t i = 0; i < d->count; i++)
-        if ((d->columns[i].key != 0 || d->key_count == 0) && row[i].kind == PG_TEXT)
-            buf_printf(&key, "%s%s=%.*s", key.len > 0 ? ", " : "", d->columns[i].name,
-                       (int)MIN(row[i].text.len, 60), row[i].text.data);
-    if (!is_long)
-        ascii_copy(value, sizeof value, row[column].text);
+    for (uint32_t i = 0; i < d->count; i++) {
+        if ((d->columns[i].key != 0 || d->key_count == 0) && row[i].kind == PG_TEXT) {
+            buf_printf(&key, "%s%s=", key.len > 0 ? ", " : "", d->columns[i].name);
+            append_excerpt(&key, row[i].text);
+        }
+    }
     append_escaped(&name, d->name);
     buf_append_u8(&name, '.');
     append_escaped(&name, c->name);
     TG_CHECK_MEMORY(buf_cstr(&key) != NULL && buf_cstr(&name) != NULL);
-    tg_fail(msg, TG_DATA_QUALITY,
-            "table %s, key (%.120s), column %s: cannot store %s; change it in PostgreSQL and start "
-            "the mirror again, or %s %s",
-            d->name, key.data, c->name, value,
-            !is_long      ? "add --as-text"
-            : c->key == 0 ? "to store only NULL in the whole column, add --as-null"
-                          : "choose a key without",
-            name.data);
+    print_fault(c, row[column].text, fault, &rest);
+    buf_append_str(&rest, "; change it in PostgreSQL");
+    if (c->key == 0)
+        buf_printf(&rest, ", or store NULL instead with --invalid-as-null %s", name.data);
+    if (fault != VALUE_TOO_LONG)
+        buf_printf(&rest, ", or %sadd --as-text %s",
+                   c->format.is_chosen ? "change --as-type, or " : "", name.data);
+    else if (c->key != 0)
+        buf_printf(&rest, ", or choose a key without %s", name.data);
+    TG_CHECK_MEMORY(buf_cstr(&rest) != NULL);
+    tg_fail(msg, TG_DATA_QUALITY, "table %s, key (%.*s), column %s: cannot store %s", d->name,
+            (int)utf8_prefix_len(key.data, key.len, 2 * EXCERPT_BYTES), key.data, c->name,
+            rest.data);
+    buf_close(&rest);
     buf_close(&name);
     buf_close(&key);
     return TG_DATA_QUALITY;
 }
 
-uint64_t definition_hash_value(struct column_type type, struct pg_value value)
+int definition_convert_value(const struct definition *d, const struct pg_value *row,
+                             uint32_t column, struct pg_value *value, struct buf *scratch,
+                             uint64_t *invalid_count, struct tg_errmsg *msg)
 {
-    const struct type_rules rules = {.strict = true, .exact = true};
-    union type_value parsed;
-    char text[TYPE_TEXT_MAX];
-    uint64_t hash = 1;
+    const struct value_format *format = &d->columns[column].format;
 
-    if (value.kind == PG_NULL)
+    *value = row[column];
+    const enum value_fault fault =
+        value->kind == PG_TEXT ? value_convert(format, &value->text, scratch) : VALUE_FITS;
+    if (fault == VALUE_FITS)
         return 0;
-    if (type.kind == TYPE_VARBINARY) { /* after 0x or \x */
-        for (size_t at = 2, len; at < value.text.len;
-             hash = checksum64_named(&hash, sizeof hash, text, len))
-            for (len = 0; len < sizeof text && at < value.text.len; len++)
-                text[len] = (char)tolower(value.text.data[at++]);
-        return hash;
+    if (!format->invalid_as_null)
+        return refuse_value(d, row, column, fault, msg);
+    TG_CHECK(d->columns[column].key == 0);
+    *value = (struct pg_value){.kind = PG_NULL};
+    ++*invalid_count;
+    return 0;
+}
+
+/* Returns the tab or the newline that ends the field of a line of COPY at `field`. */
+static const uint8_t *find_field_end(struct slice line, const uint8_t *field)
+{
+    const uint8_t *newline = line.data + line.len - 1;
+    const uint8_t *tab = memchr(field, '\t', (size_t)(newline - field));
+
+    return tab != NULL ? tab : newline;
+}
+
+/* Appends NULL or a list as a field of COPY. JSON has no control characters to escape. */
+static void append_field(struct pg_value value, struct buf *out)
+{
+    if (value.kind == PG_NULL) {
+        buf_append_str(out, "\\N");
+        return;
     }
-    if (!type_is_bytes(type) && type_parse(type, (const char *)value.text.data, value.text.len,
-                                           &rules, &parsed) == TYPE_PARSED)
-        return checksum64(text, type_print(type, &parsed, text));
-    return checksum64(value.text.data, value.text.len);
+    TG_CHECK_MEMORY(buf_reserve(out, 2 * value.text.len) == 0);
+    for (size_t i = 0; i < value.text.len; i++) {
+        if (value.text.data[i] == '\\')
+            out->data[out->len++] = '\\';
+        out->data[out->len++] = value.text.data[i];
+    }
+}
+
+/* Only the fields that change are looked for, so most lines are appended in one piece. */
+int definition_append_copy_line(const struct definition *d, struct slice line,
+                                const struct pg_tuple *row, struct buf *out,
+                                uint64_t *invalid_count, struct tg_errmsg *msg)
+{
+    const uint8_t *pending = line.data, *field = line.data;
+    struct buf scratch = BUF_INIT;
+    int err = 0;
+
+    if (row->count != d->count)
+        return tg_fail(msg, TG_CORRUPT, "PostgreSQL sent %u instead of %u columns of table %s",
+                       row->count, d->count, d->name);
+    for (uint32_t i = 0, field_index = 0; err == 0 && i < d->count; i++) {
+        struct pg_value value;
+
+        err = definition_convert_value(d, row->values, i, &value, &scratch, invalid_count, msg);
+        if (value.text.data == row->values[i].text.data)
+            continue;
+        for (; field_index < i; field_index++)
+            field = find_field_end(line, field) + 1;
+        buf_append(out, pending, (size_t)(field - pending));
+        append_field(value, out);
+        pending = find_field_end(line, field);
+    }
+    if (err == 0)
+        buf_append(out, pending, (size_t)(line.data + line.len - pending));
+    buf_close(&scratch);
+    return err;
 }
 
 void definition_split_row(const struct definition *d, const struct json_value *object,
-                          struct pg_value *row)
+                          struct pg_value *row, struct buf *scratches)
 {
-    for (uint32_t i = 0; i < d->count; i++) {
-        const struct json_value *value = json_value_get(object, d->columns[i].name);
-
-        row[i] = (struct pg_value){value != NULL && json_value_kind(value) == JSON_NULL ? PG_NULL
-                                                                                        : PG_TEXT,
-                                   json_value_text(value)};
-    }
+    for (uint32_t i = 0; i < d->count; i++)
+        row[i] = value_from_stored(json_value_get(object, d->columns[i].name), &scratches[i]);
 }
 
 /* ---- Changes ---- */
@@ -244,13 +341,41 @@ static bool print_alike(uint32_t a, uint32_t b)
     return a == b || (MIN(a, b) == OID_TEXT && MAX(a, b) == OID_VARCHAR);
 }
 
-/* Whether a quoted DEFAULT is certain to mean the column's initial value. */
+/* Appends a DEFAULT if a quoted one is certain to mean the column's initial value. */
+static void print_default(const struct source_column *column, struct buf *out)
+{
+    struct buf scratch = BUF_INIT;
+
+    if (column->initial == NULL || strncasecmp(column->initial, "current_", 8) == 0)
+        return;
+    struct slice text = slice_str(column->initial);
+    const bool is_plain = value_convert(&column->format, &text, &scratch) == VALUE_FITS &&
+                          text.len <= INITIAL_BYTES_MAX &&
+                          memchr(text.data, '\\', text.len) == NULL &&
+                          memchr(text.data, '\'', text.len) == NULL;
+    if (is_plain)
+        buf_printf(out, " DEFAULT '%.*s'", (int)text.len, text.data);
+    TG_CHECK_MEMORY(out->err == 0);
+    buf_close(&scratch);
+}
+
 static bool has_plain_initial(const struct source_column *column)
 {
-    const char *text = column->initial;
+    struct buf clause = BUF_INIT;
 
-    return text != NULL && strlen(text) <= INITIAL_BYTES_MAX && strpbrk(text, "\\'") == NULL &&
-           strncasecmp(text, "current_", 8) != 0 && source_column_holds(column, slice_str(text));
+    print_default(column, &clause);
+    const bool is_printed = clause.len > 0;
+    buf_close(&clause);
+    return is_printed;
+}
+
+/* Whether the stored values may differ from those that a copy in the new format would store. */
+static bool converts_differently(const struct value_format *old, const struct value_format *new)
+{
+    const bool depends_on_digits = old->is_chosen || new->is_chosen || new->delimiter != 0;
+
+    return (old->invalid_as_null && !new->invalid_as_null) ||
+           (depends_on_digits && !type_equal(old->scalar, new->scalar));
 }
 
 const char *definition_needs_copy(const struct definition *from, const struct definition *to)
@@ -281,6 +406,8 @@ const char *definition_needs_copy(const struct definition *from, const struct de
         if (!print_alike(old->source_type, c->source_type) || old->type.kind != c->type.kind ||
             old->key != c->key || (c->key != 0 && old->type.precision != c->type.precision))
             return "the type of a column has changed";
+        if (converts_differently(&old->format, &c->format))
+            return "the values of a column are now converted differently";
         /* Two new labels may have exchanged their names, which nothing would show. */
         if (strncmp(old->labeled_by, c->labeled_by, strlen(old->labeled_by)) != 0 ||
             count_labels(c) > count_labels(old) + 1)
@@ -356,6 +483,11 @@ static void print_column(const char *before, const struct source_column *column,
         buf_printf(out, "TIMESTAMP(%u)", column->type.scale);
     else
         type_print_name(column->type, out);
+    if (column->type.kind == TYPE_ARRAY) {
+        buf_append_u8(out, '<');
+        type_print_name(column->format.scalar, out);
+        buf_append_u8(out, '>');
+    }
     buf_append_str(out, column->key != 0 ? " NOT NULL" : " NULL");
 }
 
@@ -375,8 +507,7 @@ bool definition_print_changes(const struct definition *from, const struct defini
             return false;
         if (old == NULL) {
             print_column("ADD COLUMN ", c, keeps_instants, out);
-            if (has_plain_initial(c))
-                buf_printf(out, " DEFAULT '%s'", c->initial);
+            print_default(c, out);
             buf_append_u8(out, 0);
             continue;
         }
@@ -385,8 +516,7 @@ bool definition_print_changes(const struct definition *from, const struct defini
             print_name(" ", c->name, out);
             buf_append_u8(out, 0);
         }
-        if (old->type.kind != c->type.kind || old->type.precision != c->type.precision ||
-            old->type.scale != c->type.scale ||
+        if (old->type.kind != c->type.kind || !type_equal(old->format.scalar, c->format.scalar) ||
             (keeps_instants && old->is_instant != c->is_instant)) {
             print_column("MODIFY COLUMN ", c, keeps_instants, out);
             buf_append_u8(out, 0);

@@ -3,9 +3,7 @@
 #ifndef TG_CLIENT_MIRROR_DEFINITION_H
 #define TG_CLIENT_MIRROR_DEFINITION_H
 
-#include "client/mirror/pgoutput.h"
-#include "common/base/json.h"
-#include "common/types/types.h"
+#include "client/mirror/value_format.h"
 
 struct source_column {
     const char *name;
@@ -16,6 +14,7 @@ struct source_column {
     uint32_t key;   /* its place in the key, from 1, or 0 */
     bool is_nulled; /* by --as-null */
     struct column_type type;
+    struct value_format format;
     bool is_instant;                 /* `type` is the DATETIME of a timestamptz */
     const struct json_value *labels; /* of a small enum, oldest first; otherwise NULL */
     const char *labeled_by;          /* the transaction that last wrote each of them */
@@ -67,14 +66,20 @@ bool definition_is_identified(const struct definition *definition,
 bool source_column_holds(const struct source_column *column, struct slice text);
 /* False for a value of an enum that has been renamed since. */
 bool source_column_has_label(const struct source_column *column, struct pg_value value);
-/* Describes a value that the column cannot store. `row` has one value for each column.
- * Returns TG_DATA_QUALITY. */
-int definition_refuse_value(const struct definition *definition, const struct pg_value *row,
-                            uint32_t column, struct tg_errmsg *msg);
-/* Is the same for a value as COPY, the stream and Tidegate print it. */
-uint64_t definition_hash_value(struct column_type type, struct pg_value value);
-/* Sets a value for each column, which points into a row that Tidegate has returned. */
+/* Sets *value to what a load needs for row[column]; see value_convert(). `row` has one value for each
+ * column. A value that cannot be stored is TG_DATA_QUALITY, with the remedy in the message, unless
+ * --invalid-as-null makes it NULL, which adds 1 to *invalid_count. */
+int definition_convert_value(const struct definition *d, const struct pg_value *row,
+                             uint32_t column, struct pg_value *value, struct buf *scratch,
+                             uint64_t *invalid_count, struct tg_errmsg *msg);
+/* Appends a line of COPY, whose decoded values are `row`, with each value converted in that way.
+ * After an error, `out` may have a part of the line. */
+int definition_append_copy_line(const struct definition *d, struct slice line,
+                                const struct pg_tuple *row, struct buf *out,
+                                uint64_t *invalid_count, struct tg_errmsg *msg);
+/* Sets a value for each column, which points into a row that Tidegate has returned, or into that
+ * column's entry of `scratches`. The caller closes those. */
 void definition_split_row(const struct definition *d, const struct json_value *object,
-                          struct pg_value *row);
+                          struct pg_value *row, struct buf *scratches);
 
 #endif

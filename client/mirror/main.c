@@ -56,7 +56,8 @@ static int choose_settings(const struct command *command, struct mirror *m)
 {
     const char *db = m->target.db, *named = command->settings[SETTING_SLOT];
     char slot[64];
-    const char *const defaults[SETTING_COUNT] = {slot, "*", "", "", ""};
+    const char *const defaults[SETTING_COUNT] = {slot, "*", "",
+                                                 "",   "",  [SETTING_TYPES] = NEWEST_TYPES};
 
     if (is_slot_name(db, 54))
         snprintf(slot, sizeof slot, "tidegate_%s", db);
@@ -443,7 +444,7 @@ int main(int argc, char **argv)
 {
     struct command command = {.connect = CLI_CONNECT_INIT};
     /* Errors say to add these flags. If they could not be repeated, a user might replace one. */
-    struct string_list as_text = {0}, as_null = {0};
+    struct string_list as_type = {0}, as_text = {0}, as_null = {0}, invalid_as_null = {0};
     const struct cli_flag flags[] = {
         CLI_CLUSTER_TABLE(command.connect),
         {"once", 0, CLI_BOOL, &command.once, 0, NULL, "exit after catching up"},
@@ -453,12 +454,16 @@ int main(int argc, char **argv)
          "remove the slot and the publication, and exit"},
         {"tables", 0, CLI_TEXT, &command.settings[SETTING_TABLES], 0, "LIST",
          "comma-separated TABLE, SCHEMA.TABLE or SCHEMA.* (default *)"},
+        {"as-type", 0, CLI_LIST, &as_type, 0, "LIST",
+         "choose types, as in 'fees.amount=DECIMAL(20,4)'; may be repeated"},
         {"as-text", 0, CLI_LIST, &as_text, 0, "LIST",
          "store each [SCHEMA.]TABLE.COLUMN as text; may be repeated"},
         {"as-null", 0, CLI_LIST, &as_null, 0, "LIST",
          "store NULL in each [SCHEMA.]TABLE.COLUMN; may be repeated"},
+        {"invalid-as-null", 0, CLI_LIST, &invalid_as_null, 0, "LIST",
+         "the same, but only for values that cannot be stored"},
         {"as-is", 0, CLI_TEXT, &command.columns.as_is, 0, "LIST",
-         "with --once: undo those two flags, and copy each column"},
+         "with --once: undo those four flags, and copy each column"},
         {"slot", 0, CLI_TEXT, &command.settings[SETTING_SLOT], 0, "NAME",
          "name of the slot and the publication (default tidegate_DB)"},
         {"export", 0, CLI_TEXT, &command.location, 0, "LOCATION",
@@ -469,8 +474,8 @@ int main(int argc, char **argv)
         "tidegate mirror [FLAGS] SOURCE DB",
         "Copies a PostgreSQL database into DB, and follows its changes until it is stopped.\n\n"
         "SOURCE is a URL such as postgres://app@db.example.com/shop. Its password comes from\n"
-        "~/.pgpass or PGPASSWORD. DB remembers --tables, --as-text, --as-null and --slot.\n"
-        "--as-text and --as-null add to the remembered columns, and follow their renames.",
+        "~/.pgpass or PGPASSWORD. DB remembers --tables, --slot and the flags for columns.\n"
+        "Those flags add to the remembered columns, and follow their renames.",
         flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
 
@@ -502,6 +507,9 @@ int main(int argc, char **argv)
         command.properties.items[i] = properties[i];
     }
     struct buf text_columns = BUF_INIT, null_columns = BUF_INIT;
+    struct buf typed_columns = BUF_INIT, invalid_columns = BUF_INIT;
+    command.columns.as_type = join_values(&as_type, &typed_columns);
+    command.columns.invalid_as_null = join_values(&invalid_as_null, &invalid_columns);
     command.columns.as_text = join_values(&as_text, &text_columns);
     command.columns.as_null = join_values(&as_null, &null_columns);
     command.connect.db = args.items[1];
@@ -509,6 +517,8 @@ int main(int argc, char **argv)
     free(command.url);
     buf_close(&text_columns);
     buf_close(&null_columns);
+    buf_close(&typed_columns);
+    buf_close(&invalid_columns);
     for (int i = 0; i < SETTING_COUNT; i++)
         free(command.last_settings[i]);
     for (size_t i = 0; i < command.properties.count; i++)

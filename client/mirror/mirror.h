@@ -39,6 +39,7 @@ struct table_changes {
     bool has_rows, has_relation, is_truncated;
     bool has_unchanged, has_old_rows; /* the latter: an update or a delete */
     bool may_move_unchanged;          /* to another key */
+    uint64_t invalid_count;           /* of values that its last load has replaced by NULL */
 };
 
 struct mirror_table {
@@ -56,6 +57,8 @@ struct mirror_table {
     uint64_t saved_version;
     bool is_unsaved; /* in more than its version */
     bool is_listed;
+    /* The values that --invalid-as-null has replaced since they were last logged, and when that was. */
+    uint64_t invalid_count, invalid_logged_ms;
     struct buf relation; /* its last RELATION message */
     struct table_changes changes;
     UT_hash_handle hh;
@@ -163,7 +166,7 @@ void reconcile_staging_name(const struct mirror_table *table, char name[NAME_BYT
 /* ---- changes.c ---- */
 
 /* Loads the table's changes. TG_STALE, with the reason as the message, if it needs a new copy. */
-int changes_load(struct mirror *m, const struct mirror_table *table);
+int changes_load(struct mirror *m, struct mirror_table *table);
 
 /* ---- stream.c ---- */
 

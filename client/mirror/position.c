@@ -108,7 +108,7 @@ static void read_settings(struct mirror *m, const char *text)
     snprintf(m->source_id, sizeof m->source_id, "%s", client_json_str(root, "source", ""));
     m->timeline = client_json_uint(root, "timeline");
     m->stamp = client_json_uint(root, "stamp");
-    m->keeps_instants = client_json_uint(root, "keeps_instants") != 0;
+    m->keeps_instants = client_json_str(root, "types", "")[0] != '\0';
     m->last.lsn = client_json_uint(root, "commit_lsn");
     m->last.us = client_json_uint(root, "commit_us");
     for (int i = 0; i < SETTING_COUNT; i++) {
@@ -255,7 +255,6 @@ static void print_database(const struct mirror *m, struct buf *out)
     json_member_str(&writer, "source", m->source_id);
     json_member_uint(&writer, "timeline", m->timeline);
     json_member_uint(&writer, "stamp", m->stamp);
-    json_member_uint(&writer, "keeps_instants", m->keeps_instants);
     json_member_uint(&writer, "commit_lsn", m->last.lsn);
     json_member_uint(&writer, "commit_us", m->last.us);
     for (int i = 0; i < SETTING_COUNT; i++)
@@ -308,6 +307,24 @@ static int print_rows(void *data, struct buf *out, uint64_t *rows)
     return 0;
 }
 
+/* Logs how many values --invalid-as-null has replaced. A running mirror sums them up for a minute. */
+static void log_invalid_counts(struct mirror *m)
+{
+    enum { INTERVAL_MS = 60000 };
+
+    FOR_EACH_TABLE (table, m) {
+        const bool is_due = m->is_brief || table->invalid_logged_ms == 0 ||
+                            m->saved_ms - table->invalid_logged_ms >= INTERVAL_MS;
+
+        if (table->invalid_count == 0 || !is_due)
+            continue;
+        log_warn("mirror", "table %s: stored NULL for %" PRIu64 " invalid values", table->name,
+                 table->invalid_count);
+        table->invalid_count = 0;
+        table->invalid_logged_ms = m->saved_ms;
+    }
+}
+
 int position_commit(struct mirror *m)
 {
     char headers[160];
@@ -322,6 +339,7 @@ int position_commit(struct mirror *m)
         return err;
     m->position.version++;
     m->saved_ms = clock_monotonic_ms(clock_system());
+    log_invalid_counts(m);
     free_removed(m);
     return position_refresh(m);
 }

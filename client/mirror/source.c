@@ -8,7 +8,8 @@
 
 #include "common/base/check.h"
 
-const char *const source_setting_names[] = {"slot", "tables", "column_rules", "as_text", "as_null"};
+const char *const source_setting_names[] = {"slot",    "tables",  "column_rules",
+                                            "as_text", "as_null", "types"};
 
 /* Overrides whatever the server, the database, the role or the URL say about the text of values, and
  * about timeouts. TCP's keepalives release the slot if this machine disappears. */
@@ -38,7 +39,10 @@ static const char PARTS[] =
     "  FROM pg_class c JOIN pg_inherits i ON inhrelid = c.oid "
     "  WHERE relispartition AND relkind IN ('r', 'p', 'f')), "
     "rule AS (" SQL_COLUMN_RULES "), "
-    "as_text AS MATERIALIZED (SELECT unnest(covered) FROM rule WHERE flag = 'as_text'), "
+    "chosen AS MATERIALIZED (SELECT DISTINCT ON (id) id, as_type FROM rule, unnest(covered) id "
+    "  WHERE flag = 'as_type' ORDER BY id, priority DESC, entry), "
+    "invalid_as_null AS MATERIALIZED "
+    "  (SELECT unnest(covered) FROM rule WHERE flag = 'invalid_as_null'), "
     "as_null AS MATERIALIZED (SELECT unnest(covered) FROM rule WHERE flag = 'as_null'), "
     "suspect AS (SELECT unnest(suspects) AS id, column_names FROM rule), "
     "col AS NOT MATERIALIZED (SELECT " SQL_COLUMN_ID " AS id, "
@@ -64,6 +68,17 @@ static const char PARTS[] =
     "naming AS MATERIALIZED (SELECT top FROM nested JOIN pg_type ON oid = type "
     "  WHERE oid < 16384 AND typname ~ '^(reg|aclitem)') ";
 
+/* Describes the elements of a column whose arrays can become lists; otherwise NULL. Types such as point
+ * and int2vector have elements too, but another syntax. */
+#define SQL_ELEMENT                                                                                \
+    "CASE WHEN coalesce(as_type <> 'STRING', current_setting('tidegate.types') <> '') THEN "       \
+    "  (SELECT json_build_object('base', coalesce(d.base, e.oid)::int8, 'delimiter', e.typdelim, " \
+    "      'modifier', nullif(coalesce(d.modifier, domain.modifier, atttypmod), -1)) "             \
+    "    FROM pg_type y JOIN pg_type e ON e.oid = y.typelem "                                      \
+    "    LEFT JOIN domain d ON d.type = e.oid AND d.base NOT IN (SELECT type FROM domain) "        \
+    "    WHERE y.oid = coalesce(domain.base, atttypid) AND y.typoutput = 'array_out'::regproc) "   \
+    "END"
+
 static const char DEFINITION[] =
     "json_strip_nulls(json_build_object('name', name, 'sql_name', sql_name, "
     "  'file', t.relfilenode::int8, 'last_number', t.relnatts, "
@@ -81,14 +96,17 @@ static const char DEFINITION[] =
     "      'altered_by', altered_by::text::int8, 'type', atttypid::int8, "
     "      'key', array_position(key, attnum), 'labels', labels, 'labeled_by', labeled_by, "
     "      'modifier', nullif(coalesce(modifier, atttypmod), -1), "
-    "      'base', CASE WHEN id NOT IN (TABLE as_text) "
+    "      'base', CASE WHEN as_type IS DISTINCT FROM 'STRING' "
     "        THEN coalesce(base, atttypid)::int8 END, "
+    "      'as_type', nullif(as_type, 'STRING'), 'element', " SQL_ELEMENT ", "
+    "      'invalid_as_null', CASE WHEN id IN (TABLE invalid_as_null) THEN 1 END, "
     "      'nulled', CASE WHEN id IN (TABLE as_null) THEN 1 END, "
     "      'initial', CASE WHEN id IN (TABLE as_null) THEN NULL "
     "        WHEN t.relkind = 'r' THEN array_to_string(attmissingval, '') ELSE "
     "        (SELECT max(array_to_string(p.attmissingval, '')) FROM part JOIN col p "
     "          ON p.attrelid = part.oid AND p.attname = a.attname WHERE root = t.oid) END "
     "    ) ORDER BY attnum) FROM col a LEFT JOIN enum ON enumtypid = atttypid "
+    "    LEFT JOIN chosen USING (id) "
     "    LEFT JOIN domain ON type = atttypid AND base NOT IN (SELECT type FROM domain) "
     "    WHERE attrelid = t.oid AND is_sent))) ";
 

@@ -30,9 +30,13 @@ enum {
     /* The columns that the rules cover now. Release 0.3 reads and writes these lists, but no rules. */
     SETTING_AS_TEXT,
     SETTING_AS_NULL,
+    /* The release whose types the mirror uses for good: NEWEST_TYPES when it began, or "" for 0.3, which
+     * makes text of an array and a DATETIME of a timestamptz. */
+    SETTING_TYPES,
     SETTING_COUNT
 };
 extern const char *const source_setting_names[SETTING_COUNT];
+#define NEWEST_TYPES "0.4"
 
 /* The user's tables and partitions; oids below 16384 are the system's. `name` is the one in Tidegate,
  * `full_names` may precede the name of a column in a flag, and `spellings` may appear in --tables. */
@@ -50,8 +54,9 @@ extern const char *const source_setting_names[SETTING_COUNT];
 /* The id of a row of pg_attribute. With the number 0, an id stands for the table. */
 #define SQL_COLUMN_ID "(attrelid::int8 << 16 | attnum)"
 
-/* The rules that column_rules.c maintains, one for each entry of --as-null and --as-text:
- *   flag, entry   'as_null' or 'as_text', and the entry as the user wrote it
+/* The rules that column_rules.c maintains, one for each entry of a flag:
+ *   flag, entry   'as_null', 'as_type' or 'invalid_as_null', and the column as the user wrote it
+ *   as_type, priority   the type for 'as_type'; of a column's rules, that with the highest priority applies
  *   source        the database in which the ids are valid
  *   covered       the ids of the columns to which the flag applies
  *   present       their names now, as TABLE.COLUMN, without those in partitions
@@ -62,7 +67,8 @@ extern const char *const source_setting_names[SETTING_COUNT];
  *   unresolved    names that must match a column before the mirror starts */
 #define SQL_RULE_FIELDS                                                                         \
     "(flag text, entry text, source text, covered int8[], present text[], table_names text[], " \
-    "  column_names text[], suspects int8[], exempt int8[], unresolved text[]) "
+    "  column_names text[], suspects int8[], exempt int8[], unresolved text[], "                \
+    "  as_type text, priority int8) "
 #define SQL_COLUMN_RULES                 \
     "SELECT * FROM jsonb_to_recordset( " \
     "  nullif(current_setting('tidegate.column_rules'), '')::jsonb) AS " SQL_RULE_FIELDS

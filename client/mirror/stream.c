@@ -243,6 +243,7 @@ static int apply_batch(struct mirror *m, const struct batch *batch)
         return err;
     FOR_EACH_TABLE (table, m) {
         table->version += has_changes(table);
+        table->invalid_count += table->changes.invalid_count;
         position_clear_changes(table);
         if (table->is_leaving)
             is_due |= batch->lsn >= table->altered_lsn;

@@ -8,7 +8,9 @@
 struct sums {
     const struct definition *d;
     uint64_t rows;
-    uint64_t columns[PG_COLUMNS_MAX]; /* of each value together with its key */
+    uint64_t columns[PG_COLUMNS_MAX];        /* of each value together with its key */
+    uint64_t invalid_counts[PG_COLUMNS_MAX]; /* of values that --invalid-as-null replaces */
+    struct buf lists[PG_COLUMNS_MAX];        /* scratch space */
 };
 
 static void add_row(struct sums *sums, const struct pg_value *row)
@@ -17,7 +19,9 @@ static void add_row(struct sums *sums, const struct pg_value *row)
     uint64_t hashes[PG_COLUMNS_MAX], key = 0;
 
     for (uint32_t i = 0; i < d->count; i++) {
-        hashes[i] = definition_hash_value(d->columns[i].type, row[i]);
+        hashes[i] = value_hash(&d->columns[i].format, row[i]);
+        if (d->columns[i].format.invalid_as_null && row[i].kind == PG_TEXT)
+            sums->invalid_counts[i] += !source_column_holds(&d->columns[i], row[i].text);
         if (d->columns[i].key != 0 || d->key_count == 0)
             key = checksum64((uint64_t[]){key, hashes[i]}, 2 * sizeof key);
     }
@@ -31,7 +35,7 @@ static bool add_stored(void *data, const struct json_value *object)
     struct sums *sums = data;
     struct pg_value row[PG_COLUMNS_MAX];
 
-    definition_split_row(sums->d, object, row);
+    definition_split_row(sums->d, object, row, sums->lists);
     add_row(sums, row);
     return true;
 }
@@ -52,16 +56,24 @@ static int compare(struct mirror *m, const struct mirror_table *table, bool *is_
     buf_close(&scratch);
     snprintf(route, sizeof route, "_scan?version=%" PRIu64 "&table_id=%" PRIu64, table->version,
              table->id);
-    if (err != 0 ||
-        (err = target_read(&m->target, table->name, route, add_stored, &stored, NULL)) != 0)
+    if (err == 0)
+        err = target_read(&m->target, table->name, route, add_stored, &stored, NULL);
+    for (uint32_t i = 0; i < d->count; i++)
+        buf_close(&stored.lists[i]);
+    if (err != 0)
         return err;
-    *is_equal = memcmp(&source, &stored, sizeof source) == 0;
+    *is_equal = source.rows == stored.rows &&
+                memcmp(source.columns, stored.columns, sizeof source.columns) == 0;
     printf("%s: %s, %" PRIu64 " rows", table->name, *is_equal ? "equal" : "differs", stored.rows);
     if (source.rows != stored.rows)
         printf(" instead of %" PRIu64, source.rows);
     for (uint32_t i = 0; source.rows == stored.rows && i < d->count; i++)
         if (source.columns[i] != stored.columns[i])
             printf(", column %s", d->columns[i].name);
+    for (uint32_t i = 0; *is_equal && i < d->count; i++)
+        if (source.invalid_counts[i] > 0)
+            printf(", with NULL for %" PRIu64 " invalid values of %s", source.invalid_counts[i],
+                   d->columns[i].name);
     puts(*is_equal
              ? ""
              : "; drop the table in Tidegate to have it copied again, which loses its history");

@@ -26,9 +26,14 @@ WITH_MODIFIER = "numeric(", "timestamp("
 def as_stored(name, kind):
     """The expression for what the guide promises of a type."""
     name = '"' + name.replace('"', '""') + '"'
+    if kind.endswith("[]"):
+        is_text = kind.endswith(("bytea[]", "with time zone[]"))
+        element = as_stored("element", "text" if is_text else kind.removesuffix("[]"))
+        elements = f"SELECT {element} FROM (SELECT unnest({name}) AS element) elements"
+        return f"CASE WHEN {name} IS NOT NULL THEN ARRAY({elements}) END"
     if kind == "real":
         return f"{name}::float8"
-    if not kind.endswith("]") and (kind.split()[0] in NATIVE or kind.startswith(WITH_MODIFIER)):
+    if kind.split()[0] in NATIVE or kind.startswith(WITH_MODIFIER):
         return name
     return f"CASE WHEN num_nonnulls({name}) = 1 THEN format('%s', {name}) END"
 
@@ -108,7 +113,9 @@ class Mirrored:
     def expected(self):
         """The tables of `public`, as iceberg_table.canonical() would return them."""
         listing = """SELECT relname, oid::regclass::text, array_agg(attname ORDER BY attnum),
-                array_agg(format_type(atttypid, atttypmod) ORDER BY attnum)
+                array_agg(CASE WHEN attndims > 0 AND attnum IN (SELECT unnest(indkey) FROM pg_index
+                        WHERE indrelid = attrelid AND (indisprimary OR indisreplident))
+                    THEN 'text' ELSE format_type(atttypid, atttypmod) END ORDER BY attnum)
             FROM pg_class JOIN pg_attribute ON attrelid = oid AND attnum > 0 AND NOT attisdropped
             WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'p')
                 AND NOT relispartition GROUP BY 1, 2"""

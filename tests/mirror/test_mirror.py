@@ -46,8 +46,16 @@ VALUES = {
     "uuid": ["a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"],
     "json": ['{"a": 1,  "a": 2}', "null", '"12"'],
     "jsonb": ['{"b": [1.10, null]}', "null"],
-    "int[]": ["{{1,2},{3,NULL}}", "{}"],
-    "text[]": ['{"a,b",NULL,"NULL"}'],
+    "int[]": ["{1,2,NULL}", "{}"],
+    "text[]": ['{"a,b",NULL,"NULL"}', '{""," \t\n\x1f","\\\\N","\\"é😀",it\'s,],"null"}'],
+    "boolean[]": ["{t,f,NULL}"],
+    "real[]": ["{0.1,NaN,-Infinity,3.4028235e38,1e-45,-0}"],
+    "float8[]": ["{0.30000000000000004,5e-324,1e100}"],
+    "numeric(38,10)[]": ["{-0.5," + "9" * 28 + "}"],
+    "date[]": ["{0001-01-01,9999-12-31}"],
+    "timestamp[]": ['{2024-02-03,"9999-12-31 23:59:59.999999"}'],
+    "timestamptz[]": ['{"2024-10-27 02:30:00.5+01"}'],
+    "bytea[]": ['{"",ab}'],
     "inet": ["10.0.0.1/8", "::1"],
     "money": ["1234.5"],
     "varbit": ["0101"],
@@ -122,19 +130,6 @@ def test_instants_in_a_cluster_whose_zone_repeats_an_hour(postgres, cluster):
             m.source(f"ALTER TABLE t ALTER v TYPE {kind}")
             assert m.sync() == {"t"}
         m.run("--verify")
-
-
-def test_a_mirror_from_release_0_3_keeps_datetime(m):
-    m.run("--once")
-    [[settings]] = m.target("SELECT definition FROM _mirror WHERE oid = 0")
-    settings = json.loads(settings)
-    del settings["keeps_instants"]
-    m.target(f"UPDATE _mirror SET definition = '{json.dumps(settings)}' WHERE oid = 0")
-    for change in "CREATE TABLE t (a timestamptz PRIMARY KEY)", "ALTER TABLE t ADD b timestamptz":
-        m.source(change)
-        m.run("--once")
-    assert [str(kind) for kind in m.scan("t")[0].schema.types] == [LOCAL, LOCAL]
-    assert "time_zone" not in m.target("SHOW CREATE TABLE t")[0][1]
 
 
 def test_no_load_counts_as_changing_values(m):
@@ -642,7 +637,8 @@ def test_lost_slot(m, loss):
         ("timestamptz", "'infinity'", "--as-text"),
         ("date", "'0044-03-15 BC'", "--as-text"),
         ("numeric(5,2)", "'NaN'", "--as-text"),
-        ("text", "repeat('x', 1048577)", "--as-null"),
+        ("text", "repeat('x', 1048577)", "--invalid-as-null"),
+        ("int[]", "'{{1},{2}}'", "--as-text"),
     ],
 )
 def test_value_that_cannot_be_stored(m, kind, value, flag):

@@ -1,0 +1,41 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Builds the previous release from the history.
+
+Environment:
+    TIDEGATE_RELEASE_BIN  directory of that release's programs, to use instead
+"""
+
+import os
+import shutil
+import subprocess
+
+import tide
+
+RELEASE, COMMIT = "0.3.0", "82cb2fc0bc75deb0e27439e95357ea91a7dedf7c"
+
+
+def build_release():
+    top = tide.SOURCE / f"build-{RELEASE}"
+    source = top / "source"
+    if not source.exists():
+        archive = subprocess.run(["git", "archive", COMMIT], cwd=tide.SOURCE, capture_output=True)
+        assert archive.returncode == 0, (
+            f"could not read release {RELEASE} from the history: {archive.stderr.decode().strip()}; "
+            "use a full clone, or run git fetch --unshallow"
+        )
+        partial = top / "partial"
+        shutil.rmtree(partial, ignore_errors=True)
+        partial.mkdir(parents=True)
+        subprocess.run(["tar", "-x", "-C", partial], input=archive.stdout, check=True)
+        partial.rename(source)
+    deps = os.environ.get("TIDEGATE_DEPS", tide.SOURCE / "build/deps")
+    # Later compilers may warn about code that can no longer be changed.
+    options = [f"-DTIDEGATE_DEPS={deps}", "-DTIDEGATE_WERROR=OFF"]
+    subprocess.run(["cmake", "-S", source, "-B", top, "-G", "Ninja", *options], check=True)
+    subprocess.run(["ninja", "-C", top, "programs"], check=True)
+    return top / "bin"
+
+
+def programs():
+    """The directory of the previous release's programs."""
+    return os.path.abspath(os.environ.get("TIDEGATE_RELEASE_BIN") or build_release())
