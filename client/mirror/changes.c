@@ -336,12 +336,12 @@ static int collect_kept(struct converter *c)
     if (err == 0 && !table->changes.is_truncated)
         err = target_read(&c->m->target, table->name, route, keep_stored, c, NULL);
     if (!may_rewrite(c))
-        return tg_fail(&c->m->msg, TG_INVALID,
-                       "cannot update or delete rows of table %s: it has no primary key and over "
-                       "%d rows or %d MiB; "
-                       "add a key in PostgreSQL, leave it out with --tables, or drop the table in "
-                       "Tidegate to have it copied once; the last two lose its history in Tidegate",
-                       table->name, KEYLESS_ROWS_MAX, KEYLESS_BYTES_MAX >> 20);
+        return tg_fail(
+            &c->m->msg, TG_DATA_QUALITY,
+            "cannot update or delete rows of table %s: it has no key and over %d rows or "
+            "%d MiB; add a key in PostgreSQL, either a primary key or a unique index "
+            "with REPLICA IDENTITY USING INDEX",
+            table->name, KEYLESS_ROWS_MAX, KEYLESS_BYTES_MAX >> 20);
     return err;
 }
 

@@ -9,6 +9,8 @@
 #include "client/mirror/failover.h"
 #include "client/mirror/identity_watch.h"
 #include "client/mirror/mirror.h"
+#include "client/mirror/selection.h"
+#include "client/mirror/stop.h"
 #include "common/base/checksum.h"
 #include "common/base/crash.h"
 #include "common/base/log.h"
@@ -23,6 +25,8 @@ struct command {
     struct cli_connect connect;
     struct client *client, *reader;
     struct identity_watch *identity_watch; /* outlasts the attempts */
+    struct stop_refusals refusals;
+    const char *retry;
     char *url;
     const char *settings[SETTING_COUNT], *location;
     struct column_flags columns;
@@ -57,7 +61,7 @@ static int choose_settings(const struct command *command, struct mirror *m)
     const char *db = m->target.db, *named = command->settings[SETTING_SLOT];
     char slot[64];
     const char *const defaults[SETTING_COUNT] = {slot, "*", "",
-                                                 "",   "",  [SETTING_TYPES] = NEWEST_TYPES};
+                                                 "",   "",  [SETTING_TYPES] = NEWEST_TYPES, [SETTING_EXCLUDED] = ""};
 
     if (is_slot_name(db, 54))
         snprintf(slot, sizeof slot, "tidegate_%s", db);
@@ -197,7 +201,7 @@ static int identify_source(struct mirror *m, bool *is_continued)
         return err;
     if (m->source_id[0] == '\0') /* oids and numbers of columns may mean something else now */
         FOR_EACH_TABLE (table, m)
-            table->id = 0;
+            table->id = table->failed_hash = 0;
     memcpy(m->source_id, id, sizeof id);
     m->timeline = timeline;
     source_close(&m->stream);
@@ -237,8 +241,9 @@ static int prepare_slot(struct command *command, struct mirror *m)
             return tg_fail(&m->msg, TG_INVALID,
                            "slot %s is lost; run the mirror to copy the tables again", slot);
         FOR_EACH_TABLE (table, m)
-            position_mark(table, table->state == TABLE_SKIPPED ? TABLE_SKIPPED : TABLE_COPYING,
-                          "the slot was lost, or the source was restored");
+            if (table->state != TABLE_SKIPPED)
+                position_mark(table, TABLE_COPYING,
+                              "the slot was lost, or the source was restored");
         m->lsn = m->stamp = 0;
     }
     /* The commit comes first, since a new stamp would hide that the source was restored. */
@@ -248,6 +253,7 @@ static int prepare_slot(struct command *command, struct mirror *m)
         return err;
     command->has_started = command->has_written = true;
     command->columns.as_is = NULL; /* saved; by the next attempt its names may mean other columns */
+    command->retry = NULL;
     column_rules_log(m);
     if (m->lsn != 0 || (err = drop_slot(m)) != 0 ||
         (!is_published &&
@@ -311,6 +317,8 @@ static int attempt(struct command *command, struct mirror *m)
     const bool selects_anew = tables != NULL && (saved == NULL || strcmp(tables, saved) != 0);
     if (err == 0 && selects_anew && command->verify)
         return tg_fail(&m->msg, TG_INVALID, "--verify compares all mirrored tables; omit --tables");
+    const bool is_first = m->source_id[0] == '\0' && !command->has_started;
+    m->accepted_tables = tg_must_strdup(saved != NULL && !is_first ? saved : "");
     if (err != 0 || (err = choose_settings(command, m)) != 0 ||
         (err = source_open(&m->catalog, m->url, false, m->settings, &m->msg)) != 0 ||
         (err = take_lock(command, m)) != 0 || (err = check_slot_is_ours(command, m)) != 0)
@@ -319,20 +327,19 @@ static int attempt(struct command *command, struct mirror *m)
         return drop(m);
     if (command->identity_watch == NULL)
         command->identity_watch = identity_watch_open(m->url, m->settings[SETTING_SLOT]);
-    if (selects_anew && (err = source_find_unmatched(&m->catalog)) == 0 &&
-        PQntuples(m->catalog.result) > 0)
-        return tg_fail(&m->msg, TG_INVALID, "the source has no table '%s'; check --tables",
-                       source_text(&m->catalog, 0));
+    if (!command->has_started && (selects_anew || is_first))
+        err = selection_check(m);
     if (err != 0 || (err = column_rules_start(m, &command->columns)) != 0 ||
-        (err = source_check(&m->catalog)) != 0)
+        (err = source_check(&m->catalog, is_first)) != 0)
         return err;
     /* The rules are read again, since another mirror may have extended them before it made way. */
     if ((err = position_take(m)) != 0 || (err = column_rules_start(m, &command->columns)) != 0 ||
-        (err = prepare_slot(command, m)) != 0)
+        (err = selection_follow(m, &(bool){false})) != 0 ||
+        (err = stop_retry(m, command->retry)) != 0 || (err = prepare_slot(command, m)) != 0)
         return err;
     if (command->verify)
         return (err = reconcile_tables(m)) != 0 ? err : verify_tables(m);
-    return follow(command, m);
+    return (err = follow(command, m)) != 0 ? err : stop_report(m);
 }
 
 static void close_mirror(struct mirror *m)
@@ -345,6 +352,7 @@ static void close_mirror(struct mirror *m)
     position_clear(m);
     for (int i = 0; i < SETTING_COUNT; i++)
         free(m->settings[i]);
+    free(m->accepted_tables);
     free(m);
 }
 
@@ -357,6 +365,7 @@ static int run(struct command *command)
         m->url = command->url;
         m->is_brief = command->once || command->verify;
         m->stopping = &stopping;
+        m->refusals = &command->refusals;
         m->target = (struct target){.client = command->client,
                                     .reader = command->reader,
                                     .db = command->connect.db,
@@ -453,7 +462,9 @@ int main(int argc, char **argv)
         {"drop", 0, CLI_BOOL, &command.drop, 0, NULL,
          "remove the slot and the publication, and exit"},
         {"tables", 0, CLI_TEXT, &command.settings[SETTING_TABLES], 0, "LIST",
-         "comma-separated TABLE, SCHEMA.TABLE or SCHEMA.* (default *)"},
+         "comma-separated [SCHEMA.]TABLE or SCHEMA.*; -ENTRY excludes (default *)"},
+        {"retry", 0, CLI_TEXT, &command.retry, 0, "LIST",
+         "with --once: copy these tables again if they have stopped"},
         {"as-type", 0, CLI_LIST, &as_type, 0, "LIST",
          "choose types, as in 'fees.amount=DECIMAL(20,4)'; may be repeated"},
         {"as-text", 0, CLI_LIST, &as_text, 0, "LIST",
@@ -490,6 +501,9 @@ int main(int argc, char **argv)
         return cli_usage_error(
             &usage,
             "expected a source, a database, and at most one of --once, --verify and --drop");
+    if (command.retry != NULL && !command.once)
+        return cli_usage_error(&usage, "--retry needs --once, so that no restart reads the tables "
+                                       "again; a running mirror makes way for it");
     if (command.columns.as_is != NULL && !command.once)
         return cli_usage_error(&usage, "--as-is needs --once, so that no restart applies it to "
                                        "another column that has taken the name");

@@ -5,8 +5,8 @@
  * The invariant: in every version of the position table, each table that is `current` has exactly the
  * source's transactions that committed before `lsn`.
  *
- * TG_INVALID, TG_DATA_QUALITY and TG_IO, which is a failure of the spill file, need an operator and end
- * the process. Other errors may pass. */
+ * TG_DATA_QUALITY from the copy or load of a table stops that table; see stop.h. TG_INVALID and TG_IO,
+ * which is a failure of the spill file, need an operator and end the process. Other errors may pass. */
 #ifndef TG_CLIENT_MIRROR_MIRROR_H
 #define TG_CLIENT_MIRROR_MIRROR_H
 
@@ -47,6 +47,10 @@ struct mirror_table {
     char name[NAME_BYTES];
     enum table_state state;
     char reason[TG_ERRMSG_MAX];
+    char note[TG_ERRMSG_MAX]; /* LISTED_NOTE, which is saved as the reason of a current table */
+    uint64_t listed_hash;     /* of its definition in the source */
+    uint64_t failed_hash;     /* that hash at position_stop(); 0 after position_mark() */
+
     uint64_t id, version; /* in Tidegate; id is 0 if the table is not as the mirror left it */
     struct definition *definition; /* of the table in Tidegate; NULL before the first copy */
     struct definition *earlier;    /* while it is altering: what it had before */
@@ -72,11 +76,13 @@ struct source_commit {
 struct mirror {
     const char *url;
     char *settings[SETTING_COUNT];
-    bool is_brief; /* it will exit by itself, so a running mirror makes way for it */
+    char *accepted_tables; /* the --tables that was saved for this source, or "" */
+    bool is_brief;         /* it will exit by itself, so a running mirror makes way for it */
     const volatile sig_atomic_t *stopping;
     struct source catalog, stream, snapshot;
     struct target target;
     struct mirror_table *tables; /* by oid */
+    struct stop_refusals *refusals;
 
     struct target_table position; /* the position table, as this process left it */
     uint64_t lsn; /* 0 if there is no usable slot: one is created, and all tables are copied */
@@ -89,6 +95,9 @@ struct mirror {
     uint64_t stamp;      /* see position_stamp() */
     uint64_t source_lsn; /* the end of its WAL */
     uint64_t lag_ms, retained_bytes;
+
+    unsigned skipped_count; /* after the last look at the catalog */
+    bool has_new_commands;  /* for an administrator; that look prints them */
 
     char catalog_hash[48];
     uint64_t catalog_lsn; /* after all DDL that it has seen; 0 until it is needed */
@@ -186,7 +195,7 @@ int copy_tables(struct mirror *m);
 
 /* ---- verify.c ---- */
 
-/* Prints a line for each table. TG_INVALID if any differs. */
+/* Prints a line for each table. TG_INVALID if any differs or is not mirrored. */
 int verify_tables(struct mirror *m);
 
 #endif

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "client/mirror/mirror.h"
+#include "client/mirror/selection.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
 
@@ -51,6 +52,7 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
     if (state == TABLE_COPYING && mirror_table_follows(table) && !is_being_dropped)
         log_warn("mirror", "table %s needs a new copy: %s", table->name, reason);
     table->state = state;
+    table->failed_hash = 0;
     table->is_unsaved = true;
     snprintf(table->reason, sizeof table->reason, "%s", reason);
     if (state != TABLE_ALTERING) {
@@ -65,8 +67,16 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
 
 void position_stop(struct mirror_table *table, const char *reason)
 {
-    log_warn("mirror", "table %s is not mirrored: %s", table->name, reason);
-    position_mark(table, TABLE_SKIPPED, reason);
+    struct buf text = BUF_INIT;
+
+    buf_printf(&text, "%s (to try again: --once --retry ", reason);
+    selection_append_word(&text, table->name);
+    buf_append_u8(&text, ')');
+    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+    log_warn("mirror", "table %s is not mirrored: %s", table->name, buf_cstr(&text));
+    position_mark(table, TABLE_SKIPPED, buf_cstr(&text));
+    table->failed_hash = table->listed_hash;
+    buf_close(&text);
 }
 
 unsigned position_count(const struct mirror *m, enum table_state state)
@@ -139,12 +149,9 @@ static bool read_row(void *data, const struct json_value *row)
     table->definition = definition_parse(definition);
     table->id = table->definition != NULL ? client_json_uint(row, "table_id") : 0;
     table->version = table->saved_version = client_json_uint(row, "table_version");
-    if (strcmp(state, STATES[TABLE_SKIPPED]) == 0) {
-        position_mark(table, TABLE_SKIPPED, reason);
-        return true;
-    }
     if (table->id != 0 && strcmp(state, STATES[TABLE_CURRENT]) == 0) {
         table->state = TABLE_CURRENT;
+        snprintf(table->note, sizeof table->note, "%s", reason);
         return true;
     }
     const bool is_altering = table->id != 0 && strcmp(state, STATES[TABLE_ALTERING]) == 0;
@@ -152,7 +159,12 @@ static bool read_row(void *data, const struct json_value *row)
         table->earlier = definition_parse(client_json_str(row, "earlier", ""));
         table->altered_lsn = client_json_uint(row, "altered_lsn");
     }
-    position_mark(table, is_altering ? TABLE_ALTERING : TABLE_COPYING, reason);
+    if (strcmp(state, STATES[TABLE_SKIPPED]) == 0) {
+        position_mark(table, TABLE_SKIPPED, reason);
+        table->failed_hash = client_json_uint(row, "altered_lsn");
+    } else {
+        position_mark(table, is_altering ? TABLE_ALTERING : TABLE_COPYING, reason);
+    }
     /* A crash may have come between RENAME and the commit that records the new name. */
     const char *name = target_name(&m->target, table->id);
     if (name != NULL)
@@ -291,12 +303,16 @@ static int print_rows(void *data, struct buf *out, uint64_t *rows)
             json_member_uint(&writer, "__DORIS_DELETE_SIGN__", table->state == TABLE_REMOVED);
             json_member_str(&writer, "name", table->name);
             json_member_str(&writer, "state", STATES[table->state]);
-            json_member_str(&writer, "reason", table->reason);
+            json_member_str(&writer, "reason",
+                            table->state == TABLE_CURRENT ? table->note : table->reason);
             json_member_uint(&writer, "table_id", table->id);
             json_member_str(&writer, "definition",
                             table->definition != NULL ? table->definition->text : "");
             json_member_str(&writer, "earlier", table->earlier != NULL ? table->earlier->text : "");
-            json_member_uint(&writer, "altered_lsn", table->altered_lsn);
+            /* The hash shares a column, so that the table keeps the columns of release 0.3. */
+            json_member_uint(&writer, "altered_lsn",
+                             table->state == TABLE_SKIPPED ? table->failed_hash
+                                                           : table->altered_lsn);
         }
         json_writer_object_end(&writer);
         buf_append_u8(out, '\n');

@@ -10,6 +10,8 @@
 
 #include "client/mirror/column_rules.h"
 #include "client/mirror/mirror.h"
+#include "client/mirror/selection.h"
+#include "client/mirror/stop.h"
 #include "common/base/log.h"
 
 static uint32_t listed_oid(const PGresult *list, int row)
@@ -24,16 +26,12 @@ static int publish(struct mirror *m, const PGresult *list)
     struct buf wanted = BUF_INIT, added = BUF_INIT;
     int err = 0;
 
-    if (PQntuples(list) > MIRROR_TABLES_MAX)
-        return tg_fail(&m->msg, TG_INVALID,
-                       "the source has %d tables (limit %d); select some with --tables, which "
-                       "drops the others in Tidegate",
-                       PQntuples(list), MIRROR_TABLES_MAX);
     for (int i = 0; i < PQntuples(list); i++) {
         if (!PQgetisnull(list, i, LISTED_OBSTACLE))
             continue;
         buf_printf(&wanted, ",%u", listed_oid(list, i));
-        if (PQgetvalue(list, i, LISTED_IS_PUBLISHED)[0] != 't')
+        if (PQgetvalue(list, i, LISTED_IS_PUBLISHED)[0] != 't' &&
+            PQgetlength(list, i, LISTED_COMMANDS) == 0)
             buf_printf(&added, ",%u", listed_oid(list, i));
     }
     TG_CHECK_MEMORY(buf_cstr(&wanted) != NULL && buf_cstr(&added) != NULL);
@@ -76,24 +74,44 @@ void reconcile_staging_name(const struct mirror_table *table, char name[NAME_BYT
              table->oid);
 }
 
+static bool owns_name(const struct mirror_table *table)
+{
+    return table->state != TABLE_SKIPPED || table->definition != NULL;
+}
+
+/* Handles an error of DROP TABLE or RENAME. After a lasting refusal the table stops under its old name,
+ * and the next look at the catalog repeats the statement. */
+static int fail_to_leave(struct mirror *m, struct mirror_table *table, int err)
+{
+    const bool has_stopped = err == TG_REFUSED && table->state == TABLE_SKIPPED;
+
+    if (!has_stopped && (err = stop_judge(m, table, err)) != TG_DATA_QUALITY)
+        return err;
+    table->is_leaving = false;
+    table->altered_lsn = 0;
+    stop_skip(m, table, m->msg.text);
+    return 0;
+}
+
 static int remove_table(struct mirror *m, struct mirror_table *table)
 {
-    const bool owns_name = table->state != TABLE_SKIPPED || table->definition != NULL;
     char staging[NAME_BYTES];
     int err = 0;
 
     log_info("mirror", "dropping table %s", table->name);
     reconcile_staging_name(table, staging);
-    if (owns_name)
+    if (owns_name(table))
         err = target_sql(&m->target, "DROP TABLE IF EXISTS", table->name, ",", staging);
+    if (err != 0)
+        return fail_to_leave(m, table, err);
     position_mark(table, TABLE_REMOVED, "");
-    return err != 0 ? err : position_commit(m);
+    return position_commit(m);
 }
 
 static bool is_taken(const struct mirror *m, const char *name)
 {
     FOR_EACH_TABLE (table, m)
-        if (table->state != TABLE_SKIPPED && strcmp(table->name, name) == 0)
+        if (owns_name(table) && strcmp(table->name, name) == 0)
             return true;
     return target_find(&m->target, name).id != 0;
 }
@@ -164,16 +182,18 @@ static int follow_name(struct mirror *m, struct mirror_table *table, const char 
     }
     if (err != 0 || !may_leave(m, table) || (table->is_unsaved && (err = position_commit(m)) != 0))
         return err;
-    if (name[0] == '\0' || table->state == TABLE_SKIPPED || table->id == 0 ||
-        target_find(&m->target, table->name).id != table->id || is_taken(m, name))
+    if (name[0] == '\0' || table->id == 0 || target_find(&m->target, table->name).id != table->id ||
+        is_taken(m, name))
         return remove_table(m, table);
     err = target_sql(&m->target, "ALTER TABLE", table->name, "RENAME TO", name);
+    if (err != 0)
+        return fail_to_leave(m, table, err);
     snprintf(table->name, sizeof table->name, "%s", name);
     table->is_leaving = false;
     table->is_unsaved = true;
     if (table->state == TABLE_ALTERING)
         position_mark(table, TABLE_CURRENT, "");
-    return err != 0 ? err : position_commit(m);
+    return position_commit(m);
 }
 
 int reconcile_columns(struct mirror *m, struct mirror_table *table, const struct definition *to)
@@ -249,38 +269,45 @@ static int follow_definition(struct mirror *m, struct mirror_table *table,
     return err;
 }
 
+static void follow_note(const struct mirror *m, struct mirror_table *table, const char *note)
+{
+    const bool is_new = strncmp(table->note, note, sizeof table->note - 1) != 0;
+    const bool is_first_look = m->catalog_hash[0] == '\0';
+
+    if (note[0] != '\0' && (is_new || is_first_look))
+        log_warn("mirror", "table %s is mirrored, but %s", table->name, note);
+    snprintf(table->note, sizeof table->note, "%s", note);
+    table->is_unsaved |= is_new;
+}
+
 static int compare_table(struct mirror *m, const PGresult *list, int row)
 {
-    const char *name = PQgetvalue(list, row, LISTED_NAME),
-               *sql_name = PQgetvalue(list, row, LISTED_SQL_NAME);
-    const char *obstacle = PQgetvalue(list, row, LISTED_OBSTACLE),
-               *text = PQgetvalue(list, row, LISTED_DEFINITION);
+    const char *name = PQgetvalue(list, row, LISTED_NAME);
+    const char *text = PQgetvalue(list, row, LISTED_DEFINITION);
     struct mirror_table *table = position_find(m, listed_oid(list, row));
-    const bool is_first = m->catalog_hash[0] == '\0';
 
     if (table == NULL) {
         table = position_add(m, listed_oid(list, row), name);
         table->state = TABLE_SKIPPED;
     }
     table->bytes = strtoull(PQgetvalue(list, row, LISTED_BYTES), NULL, 10);
-    if (obstacle[0] != '\0') {
-        if (is_first || strcmp(table->reason, obstacle) != 0) {
-            log_warn("mirror", "table %s is not mirrored: %s", sql_name, obstacle);
-            position_mark(table, TABLE_SKIPPED, obstacle);
-        }
+    if (!stop_admits(m, table, list, row))
         return 0;
-    }
     if (table->state == TABLE_SKIPPED) {
-        if (find_leaving(m, name) != NULL)
+        if (find_leaving(m, name) != NULL || strcmp(table->name, name) != 0)
             return 0;
-        if (table->definition == NULL && is_taken(m, name))
-            return tg_fail(
-                &m->msg, TG_INVALID,
-                "could not mirror %s: the name %s.%s belongs to another table; leave this one out "
-                "with --tables, or rename one of them, which breaks the queries that use it",
-                sql_name, m->target.db, name);
-        position_mark(table, TABLE_COPYING, "it is new");
+        if (table->definition == NULL && is_taken(m, name)) {
+            tg_fail(&m->msg, TG_EXISTS,
+                    "the name %s.%s belongs to another table than %s; rename one of them, which "
+                    "breaks the queries that use it, and run the mirror with --once",
+                    m->target.db, name, PQgetvalue(list, row, LISTED_SQL_NAME));
+            stop_skip(m, table, m->msg.text);
+            return 0;
+        }
+        position_mark(table, TABLE_COPYING,
+                      table->definition == NULL ? "it is new" : "it had stopped");
     }
+    follow_note(m, table, PQgetvalue(list, row, LISTED_NOTE));
     if (!mirror_table_follows(table) || strcmp(table->definition->text, text) == 0)
         return 0;
     struct definition *to = definition_parse(text);
@@ -290,18 +317,22 @@ static int compare_table(struct mirror *m, const PGresult *list, int row)
     return err;
 }
 
-/* Updates the column rules and lists the tables in one snapshot, so that the rules have seen every
- * listed column. The caller frees *list. */
+/* Updates the column rules and the exclusions, and lists the tables in the same snapshot, so that the
+ * rules have seen every listed column. The caller frees *list. */
 static int list_tables(struct mirror *m, PGresult **list, bool *have_rules_changed)
 {
+    bool have_exclusions_changed = false;
     int err = source_query(&m->catalog, "BEGIN ISOLATION LEVEL REPEATABLE READ");
 
     if (err != 0 || (err = column_rules_follow(m, have_rules_changed)) != 0 ||
-        (err = source_check(&m->catalog)) != 0)
+        (err = selection_follow(m, &have_exclusions_changed)) != 0 ||
+        (err = source_read_tables(&m->catalog, 0)) != 0)
         return err;
     *list = PQcopyResult(m->catalog.result, PG_COPYRES_TUPLES);
     TG_CHECK_MEMORY(*list != NULL);
-    m->has_new_rules = false;
+    stop_add_obstacles(m, *list);
+    *have_rules_changed |= have_exclusions_changed;
+    m->has_new_rules = m->has_new_commands = false;
     return source_query(&m->catalog, "COMMIT");
 }
 
@@ -335,6 +366,9 @@ static int compare_source(struct mirror *m)
             err = follow_name(m, table, PQgetvalue(list, i, LISTED_NAME));
     for (int i = 0; err == 0 && i < PQntuples(list); i++)
         err = compare_table(m, list, i);
+    if (m->has_new_commands)
+        source_print_commands(list);
+    m->skipped_count = position_count(m, TABLE_SKIPPED);
     PQclear(list);
     m->is_reconciling = false;
     return err == 0 && (m->position.version != version || have_rules_changed) ? position_commit(m)
@@ -377,7 +411,9 @@ int reconcile_tables(struct mirror *m)
     snprintf(hash, sizeof hash, "%s", source_text(&m->catalog, 0));
     m->source_lsn = source_parse_lsn(source_text(&m->catalog, 2));
     m->retained_bytes = (uint64_t)MAX(0, strtoll(source_text(&m->catalog, 3), NULL, 10));
-    if (strcmp(hash, m->catalog_hash) != 0 || m->has_new_rules || reconcile_is_due(m))
+    const bool has_new_failure = position_count(m, TABLE_SKIPPED) != m->skipped_count;
+    if (strcmp(hash, m->catalog_hash) != 0 || has_new_failure || m->has_new_rules ||
+        reconcile_is_due(m))
         err = compare_source(m);
     memcpy(m->catalog_hash, hash, sizeof hash);
     return err != 0 ? err : compare_target(m);

@@ -9,7 +9,7 @@
 #include "common/base/check.h"
 
 const char *const source_setting_names[] = {"slot",    "tables",  "column_rules",
-                                            "as_text", "as_null", "types"};
+                                            "as_text", "as_null", "types", "excluded"};
 
 /* Overrides whatever the server, the database, the role or the URL say about the text of values, and
  * about timeouts. TCP's keepalives release the slot if this machine disappears. */
@@ -38,6 +38,8 @@ static const char PARTS[] =
     "part AS (SELECT pg_partition_root(c.oid)::oid AS root, c.*, i.xmin AS attached_by "
     "  FROM pg_class c JOIN pg_inherits i ON inhrelid = c.oid "
     "  WHERE relispartition AND relkind IN ('r', 'p', 'f')), "
+    "excluded AS MATERIALIZED (SELECT entry, coalesce(pg_partition_root(oid), oid)::oid AS root "
+    "  FROM (" SQL_EXCLUDED ") e), "
     "rule AS (" SQL_COLUMN_RULES "), "
     "chosen AS MATERIALIZED (SELECT DISTINCT ON (id) id, as_type FROM rule, unnest(covered) id "
     "  WHERE flag = 'as_type' ORDER BY id, priority DESC, entry), "
@@ -119,7 +121,10 @@ static const char STATE[] =
 /* Publishing a table that has an obstacle would expose values that were left out, make the
  * application's updates fail, or omit changes. */
 static const char OBSTACLE[] =
-    "CASE WHEN lacked_columns IS NOT NULL THEN format('it replaces a table with a column that was "
+    "CASE WHEN t.oid IN (SELECT root FROM excluded) AND NOT full_names && " SQL_ENTRIES
+    "  THEN format('it has the rows of a table that %s excluded; add -%s to --tables to keep it "
+    "out, or %2$s to copy it', (SELECT min(entry) FROM excluded WHERE root = t.oid), name) "
+    "WHEN lacked_columns IS NOT NULL THEN format('it replaces a table with a column that was "
     "left out, and may have the values under another name; name any such column in --as-null, and "
     "to copy all others, add --once --as-is %s', "
     "  lacked_flag) "
@@ -142,6 +147,11 @@ static const char OBSTACLE[] =
     "value when its object is renamed; change the type to text or oid if the application allows "
     "it, or to store only NULL in columns outside the key, add --as-null %s', "
     "  naming_flag) "
+    "WHEN (t.relreplident = 'n' OR key IS NULL AND t.relreplident <> 'f') AND spare.oid IS NOT "
+    "NULL "
+    "  THEN format('it has no replica identity; run ALTER TABLE %s REPLICA IDENTITY USING INDEX "
+    "%I', "
+    "    sql_name, spare.relname) "
     "WHEN t.relreplident = 'n' OR key IS NULL AND t.relreplident <> 'f' "
     "  THEN format('it has no replica identity; give it a primary key that is not deferrable and "
     "REPLICA IDENTITY DEFAULT, or if it stays below 100,000 rows and 32 MiB or gets only inserts, "
@@ -190,19 +200,37 @@ static const char TABLE_COMMANDS[] =
     "    'ALTER PUBLICATION %I DROP TABLE ONLY %s; -- it has a filter; the mirror then copies all "
     "its rows, and all columns that --as-null does not name', pubname, sql_name) END) ";
 
-/* LISTED_GENERATED, which is printed within single quotes, and LISTED_NULLED_KEY. */
-static const char REFUSED_COLUMNS[] =
-    "(SELECT string_agg(',' || replace(name || '.' || attname, $$'$$, $$'\\''$$), "
-    "  '' ORDER BY attnum) FROM col "
-    "  WHERE attrelid = t.oid AND NOT is_sent AND id NOT IN (TABLE as_null)), "
+/* LISTED_NOTE and LISTED_NULLED_KEY. */
+static const char OMISSIONS[] =
+    "concat_ws('; ', (SELECT 'it lacks the generated columns that PostgreSQL does not send: ' || "
+    "    string_agg(attname, ', ' ORDER BY attnum) FROM col "
+    "    WHERE attrelid = t.oid AND NOT is_sent AND id NOT IN (TABLE as_null)), "
+    "  (SELECT 'it lacks the rows of the tables that inherit from it: ' || "
+    "    string_agg(oid::regclass::text, ', ' ORDER BY oid) "
+    "    FROM pg_inherits JOIN pg_class ON oid = inhrelid "
+    "    WHERE inhparent = t.oid AND NOT relispartition AND relpersistence <> 't')), "
     "(SELECT min(attname::text) FROM col "
     "  WHERE attrelid = t.oid AND attnum = ANY (key) AND id IN (TABLE as_null)) ";
 
+/* `k` is the index of the key. `spare` is the best index that could be the replica identity. It is the
+ * key of a table whose identity is FULL, except in a mirror that release 0.3 began, where that would
+ * need a copy. From version 18, a column can have NULL despite a constraint that is not validated. */
 static const char FROM_TABLES[] =
     "FROM t LEFT JOIN pg_publication pub ON pubname = current_setting('tidegate.slot') "
     "  LEFT JOIN pg_publication_rel member ON prpubid = pub.oid AND prrelid = t.oid "
+    "  LEFT JOIN LATERAL (SELECT oid, relname FROM pg_index JOIN pg_class ON oid = indexrelid "
+    "    WHERE indrelid = t.oid AND indisunique AND indisvalid AND indimmediate "
+    "      AND indpred IS NULL AND (indisprimary OR (indkey::int2[])[0:indnkeyatts - 1] <@ "
+    "        ARRAY(SELECT attnum FROM col WHERE attrelid = t.oid AND attnotnull AND is_sent "
+    "            AND id NOT IN (TABLE as_null) "
+    "          EXCEPT SELECT conkey[1] FROM pg_constraint "
+    "            WHERE conrelid = t.oid AND contype = 'n' AND NOT convalidated)) "
+    "    ORDER BY NOT indisprimary, oid LIMIT 1) spare ON true "
     "  LEFT JOIN pg_index k ON indrelid = t.oid AND indisvalid AND indimmediate "
-    "    AND CASE t.relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END, "
+    "    AND CASE t.relreplident WHEN 'i' THEN indisreplident "
+    "      WHEN 'f' THEN indisprimary OR indexrelid = spare.oid "
+    "        AND current_setting('tidegate.types') <> '' "
+    "      ELSE indisprimary END, "
     "  LATERAL (SELECT (k.indkey::int2[])[0:k.indnkeyatts - 1] AS key) keys, "
     "  LATERAL (SELECT (SELECT max(attname::text) FROM col WHERE attrelid = t.oid AND is_sent "
     "    GROUP BY lower(attname) HAVING count(*) > 1 OR lower(attname) ~ "
@@ -230,6 +258,9 @@ const char source_catalog_hash[] =
     "  UNION ALL SELECT indexrelid, i.xmin FROM c JOIN pg_index i ON indrelid = oid "
     "  UNION ALL SELECT inhrelid, xmin FROM pg_inherits "
     "  UNION ALL SELECT oid, xmin FROM pg_namespace "
+    "  UNION ALL SELECT roleid, xmin FROM pg_auth_members "
+    "  UNION ALL SELECT oid, concat(1, rolsuper::int, rolinherit::int, rolbypassrls::int)::xid "
+    "    FROM pg_roles WHERE pg_has_role(oid, 'MEMBER') "
     "  UNION ALL SELECT oid, xmin FROM pg_enum "
     "  UNION ALL SELECT oid, xmin FROM pg_publication "
     "  UNION ALL SELECT oid, xmin FROM pg_publication_rel) entries) ";
@@ -270,8 +301,7 @@ static int fail(struct source *source)
     if (text == NULL || text[0] == '\0')
         text = "the server ended the stream";
     if (state != NULL && (strcmp(state, "22021") == 0 || strcmp(state, "22P05") == 0))
-        return tg_fail(source->msg, TG_DATA_QUALITY,
-                       "%s; change that text in PostgreSQL and start the mirror again", text);
+        return tg_fail(source->msg, TG_DATA_QUALITY, "%s; change that text in PostgreSQL", text);
     return tg_fail(source->msg, may_pass ? TG_UNREACHABLE : TG_REFUSED, "PostgreSQL: %.*s",
                    (int)strcspn(text, "\n"), text);
 }
@@ -324,6 +354,8 @@ int source_open(struct source *source, const char *url, bool replicates,
     *source = (struct source){.conn = PQconnectdbParams(names, values, true), .msg = msg};
     if (PQstatus(source->conn) != CONNECTION_OK)
         return fail(source);
+    const char *encoding = PQparameterStatus(source->conn, "server_encoding");
+    source->is_utf8 = encoding != NULL && strcmp(encoding, "UTF8") == 0;
     const char *standby = PQparameterStatus(source->conn, "in_hot_standby");
     if (PQserverVersion(source->conn) < 150000)
         return tg_fail(msg, TG_INVALID, "the source must be PostgreSQL 15 or later");
@@ -389,15 +421,7 @@ int source_read_tables(struct source *source, uint32_t oid)
                         "WITH RECURSIVE t AS (%s AND (%u = 0 OR c.oid = '%u')), %s SELECT t.oid, "
                         "name, sql_name, %s, %s, %s, %s, %s %s",
                         SELECTED, oid, oid, PARTS, DEFINITION, STATE, OBSTACLE, TABLE_COMMANDS,
-                        REFUSED_COLUMNS, FROM_TABLES);
-}
-
-int source_find_unmatched(struct source *source)
-{
-    return source_query(source,
-                        "SELECT unnest(string_to_array(current_setting('tidegate.tables'), ',')) "
-                        "EXCEPT SELECT unnest(spellings) FROM (%s) t EXCEPT SELECT '*'",
-                        SELECTED);
+                        OMISSIONS, FROM_TABLES);
 }
 
 /* The length of the first line. A newline within a quoted name ends no line: without its beginning,
@@ -411,9 +435,8 @@ static int line_length(const char *lines)
     return len;
 }
 
-/* Prints the lines that are not yet in `printed`, and adds them there, each between two newlines.
- * Returns whether there are any lines. */
-static bool print_commands(const char *lines, struct buf *printed)
+/* Prints the lines that are not yet in `printed`, and adds them there, each between two newlines. */
+static void print_commands(const char *lines, struct buf *printed)
 {
     for (const char *at = lines; *at != '\0'; at += *at == '\n') {
         const int len = line_length(at);
@@ -427,7 +450,6 @@ static bool print_commands(const char *lines, struct buf *printed)
             printed->len = start;
         at += len;
     }
-    return lines[0] != '\0';
 }
 
 int source_alter_publication(struct source *source, const char *name, const char *action)
@@ -449,19 +471,19 @@ int source_alter_publication(struct source *source, const char *name, const char
     return err;
 }
 
-static int check_table(const struct source *source, int row)
+int source_check_table(const PGresult *list, int row, struct tg_errmsg *msg)
 {
-    const char *name = PQgetvalue(source->result, row, LISTED_NAME);
+    const char *name = PQgetvalue(list, row, LISTED_NAME);
 
-    if (!PQgetisnull(source->result, row, LISTED_NULLED_KEY))
+    if (!PQgetisnull(list, row, LISTED_NULLED_KEY))
         return tg_fail(
-            source->msg, TG_INVALID,
+            msg, TG_INVALID,
             "column %s.%s is in its table's key, which cannot be NULL; leave the table out with "
             "--tables, which drops it in Tidegate, or to copy the column's values, remove it from "
             "--as-null and, if it was left out before, name it in --once --as-is",
-            name, PQgetvalue(source->result, row, LISTED_NULLED_KEY));
-    if (PQgetlength(source->result, row, LISTED_DEFINITION) > STRING_BYTES_MAX)
-        return tg_fail(source->msg, TG_INVALID,
+            name, PQgetvalue(list, row, LISTED_NULLED_KEY));
+    if (PQgetlength(list, row, LISTED_DEFINITION) > STRING_BYTES_MAX)
+        return tg_fail(msg, TG_INVALID,
                        "the definition of table %s exceeds 1 MiB with its partitions, enum labels "
                        "and defaults of added columns; reduce those (VACUUM FULL does so for "
                        "defaults, but blocks all queries of the table), or leave it out with "
@@ -470,43 +492,44 @@ static int check_table(const struct source *source, int row)
     return 0;
 }
 
-int source_check(struct source *source)
+void source_print_commands(const PGresult *list)
 {
-    struct buf printed = BUF_INIT, as_null = BUF_INIT;
-    int err = source_query(source, "%s", SERVER_COMMANDS);
-    const bool server_lacks = print_commands(source_text(source, 0), &printed);
-    bool table_lacks = false;
+    struct buf printed = BUF_INIT;
 
-    if (err == 0)
-        err = source_read_tables(source, 0);
-    for (int i = 0; err == 0 && i < PQntuples(source->result); i++) {
-        if (PQgetisnull(source->result, i, LISTED_OBSTACLE)) {
-            table_lacks |= print_commands(PQgetvalue(source->result, i, LISTED_COMMANDS), &printed);
-            buf_append_str(&as_null, PQgetvalue(source->result, i, LISTED_GENERATED));
-            err = check_table(source, i);
-        }
-    }
-    TG_CHECK_MEMORY(buf_cstr(&as_null) != NULL);
-    if (err == 0 && (server_lacks || table_lacks))
-        err = tg_fail(
-            source->msg, TG_INVALID,
-            "PostgreSQL lacks settings or privileges; run the commands above as a "
-            "superuser in database %s%s",
-            PQdb(source->conn),
-            server_lacks
-                ? ""
-                : ", or leave those tables out with --tables, which drops them in Tidegate");
-    if (err == 0 && as_null.len > 0) {
-        fprintf(stderr, "--as-null '%s'\n", as_null.data + 1);
-        err =
-            tg_fail(source->msg, TG_INVALID,
-                    "PostgreSQL does not send the generated columns %.160s; add the flag above to "
-                    "mirror their tables without them",
-                    as_null.data + 1);
-    }
+    for (int i = 0; i < PQntuples(list); i++)
+        if (PQgetisnull(list, i, LISTED_OBSTACLE))
+            print_commands(PQgetvalue(list, i, LISTED_COMMANDS), &printed);
     buf_close(&printed);
-    buf_close(&as_null);
-    return err;
+}
+
+int source_check(struct source *source, bool is_first)
+{
+    int err = source_query(source, "%s", SERVER_COMMANDS);
+    const bool server_lacks = source_text(source, 0)[0] != '\0';
+    unsigned permitted = 0, denied = 0;
+
+    if (server_lacks)
+        fprintf(stderr, "%s\n", source_text(source, 0));
+    if (err != 0 || !(server_lacks || is_first) || (err = source_read_tables(source, 0)) != 0)
+        return err;
+    const PGresult *list = source->result;
+    for (int i = 0; i < PQntuples(list); i++) {
+        if (!PQgetisnull(list, i, LISTED_OBSTACLE))
+            continue;
+        if (is_first && !PQgetisnull(list, i, LISTED_NULLED_KEY))
+            return source_check_table(list, i, source->msg);
+        if (PQgetlength(list, i, LISTED_COMMANDS) > 0)
+            denied++;
+        else
+            permitted++;
+    }
+    if (!server_lacks && (permitted > 0 || denied == 0))
+        return 0;
+    source_print_commands(list);
+    return tg_fail(source->msg, TG_INVALID,
+                   "PostgreSQL lacks settings or privileges; run the commands above as a "
+                   "superuser in database %s",
+                   PQdb(source->conn));
 }
 
 /* ---- COPY ---- */

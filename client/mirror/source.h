@@ -33,22 +33,36 @@ enum {
     /* The release whose types the mirror uses for good: NEWEST_TYPES when it began, or "" for 0.3, which
      * makes text of an array and a DATETIME of a timestamptz. */
     SETTING_TYPES,
+    SETTING_EXCLUDED, /* see SQL_EXCLUDED */
     SETTING_COUNT
 };
 extern const char *const source_setting_names[SETTING_COUNT];
 #define NEWEST_TYPES "0.4"
 
+/* The entries of --tables, as an array. */
+#define SQL_ENTRIES "string_to_array(current_setting('tidegate.tables'), ',')"
+
+/* Each exclusion of --tables with each table that it has ever matched, as `entry` and `oid`. */
+#define SQL_EXCLUDED                                                     \
+    "SELECT key AS entry, jsonb_array_elements_text(value)::oid AS oid " \
+    "FROM jsonb_each(nullif(current_setting('tidegate.excluded'), '')::jsonb) "
+
 /* The user's tables and partitions; oids below 16384 are the system's. `name` is the one in Tidegate,
- * `full_names` may precede the name of a column in a flag, and `spellings` may appear in --tables. */
-#define SQL_TABLES                                                                              \
-    "SELECT c.*, format('%I.%I', nspname, relname) AS sql_name, name, spellings, "              \
-    "  ARRAY[name, long, nspname || '.' || relname] AS full_names, NOT relispartition AND "     \
-    "    spellings && string_to_array(current_setting('tidegate.tables'), ',') AS is_selected " \
-    "FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, "                             \
-    "  concat(nullif(nspname, 'public') || '__', relname) AS long, LATERAL "                    \
-    "  (SELECT ARRAY[long, nspname || '.' || relname, nspname || '.*', '*'] AS spellings, "     \
-    "    CASE WHEN octet_length(long) <= 64 THEN long "                                         \
-    "      ELSE left(long, 12) || '_' || left(md5(long), 12) END AS name) s "                   \
+ * and `full_names` may precede the name of a column in a flag. `spellings` and `exclusions` may appear
+ * in --tables. */
+#define SQL_TABLES                                                                             \
+    "SELECT c.*, format('%I.%I', nspname, relname) AS sql_name, name, full_names, spellings, " \
+    "  exclusions, NOT relispartition AND spellings && entries AND NOT exclusions && entries " \
+    "    AS is_selected "                                                                      \
+    "FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace, "                            \
+    "  concat(nullif(nspname, 'public') || '__', relname) AS long, "                           \
+    "  LATERAL (SELECT (SELECT " SQL_ENTRIES ") AS entries, "                                  \
+    "    CASE WHEN octet_length(long) <= 64 THEN long "                                        \
+    "      ELSE left(long, 12) || '_' || left(md5(long), 12) END AS name) s, "                 \
+    "  LATERAL (SELECT ARRAY[name, long, nspname || '.' || relname] AS full_names) f, "        \
+    "  LATERAL (SELECT full_names || ARRAY[nspname || '.*', '*'] AS spellings, "               \
+    "    ARRAY['-' || name, '-' || long, '-' || nspname || '.' || relname, "                   \
+    "      '-' || nspname || '.*'] AS exclusions) e "                                          \
     "WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND c.oid >= 16384 "
 
 /* The id of a row of pg_attribute. With the number 0, an id stands for the table. */
@@ -77,6 +91,7 @@ struct source {
     PGconn *conn;
     PGresult *result; /* of the last query */
     char *data;       /* the last row or message of a COPY */
+    bool is_utf8;     /* the database's encoding */
     struct tg_errmsg *msg;
 };
 
@@ -105,7 +120,7 @@ enum {
     LISTED_IS_PUBLISHED,
     LISTED_OBSTACLE,  /* why it cannot be published, or NULL */
     LISTED_COMMANDS,  /* that an administrator must run first */
-    LISTED_GENERATED, /* ",TABLE.COLUMN" for each that the stream omits and --as-null lacks */
+    LISTED_NOTE,      /* what a query of the table returns but the mirror lacks, or "" */
     LISTED_NULLED_KEY /* a column of the key that --as-null names, or NULL */
 };
 int source_read_tables(struct source *source, uint32_t oid);
@@ -115,10 +130,13 @@ int source_read_tables(struct source *source, uint32_t oid);
 int source_alter_publication(struct source *source, const char *name, const char *action);
 /* An expression that is cheaper than that, and changes whenever a definition does. */
 extern const char source_catalog_hash[];
-/* Prints the commands or flags that the server, the role and the tables need, and then returns TG_INVALID. */
-int source_check(struct source *source);
-/* The result has the entries of --tables that select nothing. */
-int source_find_unmatched(struct source *source);
+/* TG_INVALID if a row of that result, which has no obstacle, cannot be mirrored nevertheless. */
+int source_check_table(const PGresult *list, int row, struct tg_errmsg *msg);
+/* Prints the commands that the tables of that result need, each once. */
+void source_print_commands(const PGresult *list);
+/* If the server or the role is not prepared, prints all missing commands and returns TG_INVALID. A
+ * first start is also refused if the role may mirror no table, or if --as-null names a key. */
+int source_check(struct source *source, bool is_first);
 
 int source_copy_start(struct source *source, const struct definition *definition);
 /* Returns a row in COPY's text format, which is empty at the end. Both that and the decoded values, for

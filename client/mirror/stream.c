@@ -5,6 +5,7 @@
 
 #include "client/mirror/column_rules.h"
 #include "client/mirror/mirror.h"
+#include "client/mirror/stop.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
 
@@ -211,20 +212,17 @@ static int load_batch(struct mirror *m)
         if (has_changes(table) && ++loads > MIRROR_TABLES_MAX)
             position_mark(table, TABLE_COPYING,
                           "too many tables were truncated and updated at once");
-        if (!has_changes(table) ||
-            ((err = position_begin(m)) == 0 && (err = changes_load(m, table)) == 0))
+        if (!has_changes(table) || ((err = position_begin(m)) == 0 &&
+                                    (err = stop_judge(m, table, changes_load(m, table))) == 0))
             continue;
-        const struct tg_errmsg cause = m->msg;
         target_abort(&m->target, NULL);
-        if ((err == TG_DATA_QUALITY || err == TG_INVALID) && table->is_leaving) /* it may be gone */
-            err = TG_STALE;
-        if (err == TG_STALE || err == TG_DATA_QUALITY)
-            position_mark(table, TABLE_COPYING, cause.text);
-        /* A bad value stays in the WAL when it is corrected, so only a copy gets past it. */
-        if (err == TG_DATA_QUALITY)
-            position_commit(m);
-        m->msg = cause;
-        return err;
+        if (err != TG_STALE && err != TG_DATA_QUALITY)
+            return err;
+        if (err == TG_STALE || table->is_leaving) /* it may be gone */
+            position_mark(table, TABLE_COPYING, m->msg.text);
+        else
+            position_stop(table, m->msg.text);
+        return TG_STALE;
     }
     return 0;
 }

@@ -74,6 +74,15 @@ const char *target_name(const struct target *t, uint64_t id)
     return NULL;
 }
 
+bool target_is_ready(struct target *t)
+{
+    const struct json_value *data;
+
+    return client_call(t->client, "GET", "/api/health", &data, &(struct tg_errmsg){0}) == 0 &&
+           client_json_uint(data, "online_backend_num") ==
+               client_json_uint(data, "total_backend_num");
+}
+
 /* ---- Transactions ---- */
 
 static int parse_outcome(const struct http_reply *reply, const char *field, struct json_doc **doc,
@@ -179,7 +188,7 @@ static int send_load(struct target *t, const char *url, const char *headers, str
 
     if (err == 0 && (err = parse_outcome(&reply, "Status", &doc, &msg)) == 0 &&
         client_json_uint(json_doc_root(doc), "NumberLoadedRows") != body->rows)
-        err = tg_fail(&msg, TG_INVALID,
+        err = tg_fail(&msg, TG_DATA_QUALITY,
                       "the load did not count the %" PRIu64 " rows that were sent", body->rows);
     json_doc_close(doc);
     http_reply_close(&reply);

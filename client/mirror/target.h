@@ -27,6 +27,8 @@ int target_list(struct target *target);
 struct target_table target_find(const struct target *target, const char *name);
 /* The name that the last listing has for a table, or NULL. Valid until the next listing. */
 const char *target_name(const struct target *target, uint64_t id);
+/* Whether the cluster answers, and all its participants are alive. Leaves the message unchanged. */
+bool target_is_ready(struct target *target);
 
 int target_begin(struct target *target, const char *label);
 int target_commit(struct target *target);

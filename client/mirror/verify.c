@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "client/mirror/mirror.h"
+#include "client/mirror/stop.h"
 #include "common/base/checksum.h"
 
 struct sums {
@@ -74,6 +75,8 @@ static int compare(struct mirror *m, const struct mirror_table *table, bool *is_
         if (source.invalid_counts[i] > 0)
             printf(", with NULL for %" PRIu64 " invalid values of %s", source.invalid_counts[i],
                    d->columns[i].name);
+    if (table->note[0] != '\0')
+        printf(", but %s", table->note);
     puts(*is_equal
              ? ""
              : "; drop the table in Tidegate to have it copied again, which loses its history");
@@ -102,14 +105,21 @@ int verify_tables(struct mirror *m)
         else if (err == 0)
             printf("%s: not compared: it was altered or truncated meanwhile; try again\n",
                    table->name);
-        failed += !is_equal && (table->state != TABLE_SKIPPED || table->definition != NULL);
+        if (err == TG_DATA_QUALITY || err == TG_REFUSED) {
+            printf("%s: not compared: %s\n", table->name, m->msg.text);
+            err = 0;
+        }
+        failed += !is_equal && table->state != TABLE_SKIPPED;
         definition_free(d);
     }
     fflush(stdout);
-    if (err == 0 && failed > 0)
-        return tg_fail(&m->msg, TG_INVALID,
-                       "%u of %u tables could not be confirmed as equal at " LSN_FORMAT, failed,
-                       HASH_COUNT(m->tables), LSN_PARTS(m->lsn));
+    if (err != 0)
+        return err;
+    err = stop_report(m);
+    if (failed > 0)
+        return tg_fail(
+            &m->msg, TG_INVALID, "%u of %u tables could not be confirmed as equal at " LSN_FORMAT,
+            failed + position_count(m, TABLE_SKIPPED), HASH_COUNT(m->tables), LSN_PARTS(m->lsn));
     if (err == 0)
         printf("all mirrored tables are equal at " LSN_FORMAT "\n", LSN_PARTS(m->lsn));
     return err;

@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A failure is saved with the table's row in the position table. Obstacles are found anew at each look
+ * at the source's catalog. */
+#include "client/mirror/stop.h"
+
+#include "client/mirror/selection.h"
+#include "common/base/checksum.h"
+#include "common/base/clock.h"
+#include "common/base/log.h"
+
+enum { LASTING_REFUSALS = 8, LASTING_MS = 30000 };
+
+/* Hashes the columns, which reflect the flags, and the file, which TRUNCATE changes. Partitions are
+ * omitted, since a new one each day must not cause a new read. Returns a positive BIGINT. */
+static uint64_t hash_definition(const PGresult *list, int row)
+{
+    struct definition *d = definition_parse(PQgetvalue(list, row, LISTED_DEFINITION));
+
+    if (d == NULL) /* it has no columns */
+        return 1;
+    const char *columns = strstr(d->text, "\"columns\":["); /* the last member */
+    TG_CHECK(columns != NULL);
+    const uint64_t hash = checksum64_named(&d->file, sizeof d->file, columns, strlen(columns));
+    definition_free(d);
+    return hash >> 1 | 1;
+}
+
+static struct mirror_table *find_listed(const struct mirror *m, const PGresult *list, int row)
+{
+    return position_find(m, (uint32_t)strtoul(PQgetvalue(list, row, LISTED_OID), NULL, 10));
+}
+
+static bool has_failed(const struct mirror_table *table, const PGresult *list, int row)
+{
+    return table != NULL && table->failed_hash != 0 &&
+           table->failed_hash == hash_definition(list, row);
+}
+
+static void set_obstacle(PGresult *list, int row, struct tg_errmsg *reason)
+{
+    TG_CHECK_MEMORY(
+        PQsetvalue(list, row, LISTED_OBSTACLE, reason->text, (int)strlen(reason->text)));
+}
+
+/* Gives an obstacle to the tables beyond the limit. Those that are mirrored keep their places. */
+static void apply_limit(const struct mirror *m, PGresult *list)
+{
+    struct tg_errmsg reason;
+    unsigned count = 0;
+
+    tg_fail(&reason, TG_LIMIT,
+            "the mirror already has %d tables, which is the limit; divide the tables among "
+            "several mirrors with --tables",
+            MIRROR_TABLES_MAX);
+    for (int wants_new = 0; wants_new <= 1; wants_new++) {
+        for (int i = 0; i < PQntuples(list); i++) {
+            const struct mirror_table *table = find_listed(m, list, i);
+            const bool is_new = table == NULL || table->state == TABLE_SKIPPED;
+            const bool needs_place = PQgetisnull(list, i, LISTED_OBSTACLE) &&
+                                     PQgetlength(list, i, LISTED_COMMANDS) == 0 &&
+                                     !has_failed(table, list, i);
+
+            if (is_new == wants_new && needs_place && ++count > MIRROR_TABLES_MAX)
+                set_obstacle(list, i, &reason);
+        }
+    }
+}
+
+/* A failed table stays published, since publishing it again may need an administrator. But text that
+ * has no form in UTF-8 ends the stream for all tables, so there the failure is an obstacle too. */
+void stop_add_obstacles(const struct mirror *m, PGresult *list)
+{
+    for (int i = 0; i < PQntuples(list); i++) {
+        const struct mirror_table *table = find_listed(m, list, i);
+        struct tg_errmsg reason;
+
+        if (!PQgetisnull(list, i, LISTED_OBSTACLE))
+            continue;
+        if (source_check_table(list, i, &reason) != 0) {
+            set_obstacle(list, i, &reason);
+        } else if (!m->catalog.is_utf8 && has_failed(table, list, i)) {
+            tg_errmsg_init(&reason, table->reason);
+            set_obstacle(list, i, &reason);
+        }
+    }
+    apply_limit(m, list);
+}
+
+bool stop_skip(const struct mirror *m, struct mirror_table *table, const char *reason)
+{
+    const bool is_new = table->state != TABLE_SKIPPED ||
+                        strncmp(table->reason, reason, sizeof table->reason - 1) != 0;
+    const bool is_first_look = m->catalog_hash[0] == '\0';
+
+    if (is_new)
+        position_mark(table, TABLE_SKIPPED, reason);
+    if (is_new || is_first_look)
+        log_warn("mirror", "table %s is not mirrored: %s", table->name, reason);
+    return is_new || is_first_look;
+}
+
+bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *list, int row)
+{
+    const char *commands = PQgetvalue(list, row, LISTED_COMMANDS);
+    char reason[TG_ERRMSG_MAX];
+
+    table->listed_hash = hash_definition(list, row);
+    if (!PQgetisnull(list, row, LISTED_OBSTACLE)) {
+        stop_skip(m, table, PQgetvalue(list, row, LISTED_OBSTACLE));
+    } else if (commands[0] != '\0') {
+        /* A truncated command could do something else. */
+        const bool fits = strlen(commands) < sizeof reason - 64;
+
+        snprintf(reason, sizeof reason, "the role lacks privileges; as a superuser, run %s",
+                 fits ? commands : "the commands that the mirror has printed");
+        m->has_new_commands |= stop_skip(m, table, reason);
+    } else if (table->failed_hash == table->listed_hash) {
+        stop_skip(m, table, table->reason);
+    } else {
+        return true;
+    }
+    return false;
+}
+
+/* Neither side says whether a refusal will last. One counts as lasting if it recurs for some time,
+ * although the cluster is ready and each attempt has begun with a commit to the position table. */
+int stop_judge(struct mirror *m, const struct mirror_table *table, int err)
+{
+    struct stop_refusal *refusal = &m->refusals->slots[table->oid % STOP_REFUSALS_SLOTS];
+    const uint64_t now_ms = clock_monotonic_ms(clock_system());
+
+    if (err == 0 && refusal->oid == table->oid && mirror_table_follows(table))
+        refusal->oid = 0;
+    if (err != TG_REFUSED || m->msg.cause == CAUSE_NO_PRIVILEGE) /* on the whole database */
+        return err;
+    if (refusal->oid != table->oid || !target_is_ready(&m->target))
+        *refusal = (struct stop_refusal){.oid = table->oid, .first_ms = now_ms};
+    if (++refusal->count < LASTING_REFUSALS || now_ms - refusal->first_ms < LASTING_MS)
+        return TG_UNREACHABLE;
+    refusal->oid = 0;
+    return TG_DATA_QUALITY;
+}
+
+int stop_retry(struct mirror *m, const char *list)
+{
+    int err = list != NULL ? source_set(&m->catalog, "given", list) : 0;
+
+    if (err != 0 || list == NULL)
+        return err;
+    err = source_query(&m->catalog, "%s",
+                       "SELECT oid, item "
+                       "FROM unnest(string_to_array(current_setting('tidegate.given'), ',')) item "
+                       "LEFT JOIN (" SQL_TABLES ") t ON is_selected AND item = ANY (spellings)");
+    const PGresult *matches = m->catalog.result;
+    for (int i = 0; err == 0 && i < PQntuples(matches); i++) {
+        struct mirror_table *table = find_listed(m, matches, i);
+
+        if (PQgetisnull(matches, i, 0))
+            return tg_fail(&m->msg, TG_INVALID, "no selected table is named '%s'; check --retry",
+                           PQgetvalue(matches, i, 1));
+        if (table != NULL && table->failed_hash != 0)
+            position_mark(table, TABLE_SKIPPED, "it will be tried again");
+    }
+    return err;
+}
+
+int stop_report(struct mirror *m)
+{
+    const unsigned count = position_count(m, TABLE_SKIPPED);
+    struct buf names = BUF_INIT, oids = BUF_INIT, word = BUF_INIT;
+
+    if (count == 0)
+        return 0;
+    FOR_EACH_TABLE (table, m) {
+        if (table->state != TABLE_SKIPPED)
+            continue;
+        buf_printf(&names, "%s%s", names.len > 0 ? ", " : "", table->name);
+        buf_printf(&oids, ",%u", table->oid);
+    }
+    TG_CHECK_MEMORY(buf_cstr(&names) != NULL && buf_cstr(&oids) != NULL);
+    /* Each exclusion has the schema, since two tables can have the same name in Tidegate. */
+    int err = source_query(&m->catalog,
+                           "SELECT concat(current_setting('tidegate.tables'), "
+                           "  string_agg(',-' || nspname || '.' || relname, '' ORDER BY c.oid)) "
+                           "FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace "
+                           "WHERE c.oid = ANY ('{0%s}')",
+                           oids.data);
+    if (err == 0) {
+        selection_append_word(&word, source_text(&m->catalog, 0));
+        TG_CHECK_MEMORY(buf_cstr(&word) != NULL);
+        fprintf(stderr, "--tables %s\n", word.data);
+        err = tg_fail(&m->msg, TG_INVALID,
+                      "%u selected %s not mirrored: %.200s%s; follow the warnings, or run the "
+                      "mirror with the flag above, which excludes such tables and drops them in "
+                      "Tidegate",
+                      count, count == 1 ? "table is" : "tables are", names.data,
+                      names.len > 200 ? "..." : "");
+    }
+    buf_close(&names);
+    buf_close(&oids);
+    buf_close(&word);
+    return err;
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which tables are not mirrored, and when they are tried again.
+ *
+ * A table is skipped for one of two causes. An obstacle, such as a missing key, shows in a catalog, so
+ * the table resumes once the obstacle is gone. A failure, such as a value that cannot be stored, shows
+ * only when the rows are read, which can take hours. So position_stop() records a hash of the table's
+ * definition, and the table stays stopped until that hash changes or the user asks. */
+#ifndef TG_CLIENT_MIRROR_STOP_H
+#define TG_CLIENT_MIRROR_STOP_H
+
+#include "client/mirror/mirror.h"
+
+/* The refusals of each table since its last success. They outlast the attempts, and start zeroed. */
+enum { STOP_REFUSALS_SLOTS = 61 };
+struct stop_refusals {
+    struct stop_refusal {
+        uint32_t oid, count;
+        uint64_t first_ms;
+    } slots[STOP_REFUSALS_SLOTS]; /* by a remainder of the oid */
+};
+
+/* Adds the obstacles that PostgreSQL does not know to `list`, a copy of the result of
+ * source_read_tables(). Call it before the tables are published. */
+void stop_add_obstacles(const struct mirror *m, PGresult *list);
+/* Skips the table if its row of that list requires it. Returns whether the table may be mirrored. */
+bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *list, int row);
+/* Skips the table for an obstacle. Logs the reason if it is new to this attempt, and then returns true. */
+bool stop_skip(const struct mirror *m, struct mirror_table *table, const char *reason);
+/* Takes the result of loading, copying or renaming one table, and returns the result to act on.
+ * TG_REFUSED becomes TG_DATA_QUALITY if the refusal has lasted, and else TG_UNREACHABLE. */
+int stop_judge(struct mirror *m, const struct mirror_table *table, int err);
+/* Forgets the failures of the tables in a list like that of --tables, which may be NULL.
+ * TG_INVALID if an entry matches no selected table. */
+int stop_retry(struct mirror *m, const char *list);
+/* If any table is skipped, prints the flag that excludes all such tables, and returns TG_INVALID. */
+int stop_report(struct mirror *m);
+
+#endif
