@@ -203,6 +203,7 @@ static int keep_rules(struct mirror *m)
     static const int settings[] = {SETTING_COLUMN_RULES, SETTING_AS_TEXT, SETTING_AS_NULL};
     const int err =
         query(m, "SELECT *, octet_length(convert_to(json_build_array(rules, as_text, as_null, "
+                 "  current_setting('tidegate.excluded'), "
                  "  current_setting('tidegate.tables'))::text, 'UTF8')) "
                  "FROM (SELECT current_setting('tidegate.column_rules') AS rules, "
                  "  string_agg(DISTINCT name, ',') FILTER (WHERE as_type = 'STRING') AS as_text, "

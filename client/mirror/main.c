@@ -60,8 +60,8 @@ static int choose_settings(const struct command *command, struct mirror *m)
 {
     const char *db = m->target.db, *named = command->settings[SETTING_SLOT];
     char slot[64];
-    const char *const defaults[SETTING_COUNT] = {slot, "*", "",
-                                                 "",   "",  [SETTING_TYPES] = NEWEST_TYPES, [SETTING_EXCLUDED] = ""};
+    const char *const defaults[SETTING_COUNT] = {
+        slot, "*", "", "", "", [SETTING_TYPES] = NEWEST_TYPES, [SETTING_EXCLUDED] = ""};
 
     if (is_slot_name(db, 54))
         snprintf(slot, sizeof slot, "tidegate_%s", db);

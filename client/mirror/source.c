@@ -8,8 +8,8 @@
 
 #include "common/base/check.h"
 
-const char *const source_setting_names[] = {"slot",    "tables",  "column_rules",
-                                            "as_text", "as_null", "types", "excluded"};
+const char *const source_setting_names[] = {"slot",    "tables", "column_rules", "as_text",
+                                            "as_null", "types",  "excluded"};
 
 /* Overrides whatever the server, the database, the role or the URL say about the text of values, and
  * about timeouts. TCP's keepalives release the slot if this machine disappears. */

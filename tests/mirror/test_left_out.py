@@ -39,8 +39,8 @@ def assert_no_secret(m):
             assert "SECRET" not in str(rows.to_pylist()), (table["table"], version)
 
 
-def catch_up(m, *flags):
-    output = m.run("--once", *flags)
+def catch_up(m, *flags, status=0):
+    output = m.run("--once", *flags, status=status)
     assert_no_secret(m)
     return output
 
@@ -227,7 +227,7 @@ def test_error_that_quotes_a_row(m):
     catch_up(m, *FLAG)
     m.source(RENAME, "INSERT INTO users VALUES ('SECRET', 'infinity')")
     for _ in "stream", "copy":
-        assert "cannot store infinity" in m.run("--once", status=1)
+        assert "cannot store infinity" in m.run("--once", "--retry", "users", status=1)
     assert_no_secret(m)
 
 
@@ -236,7 +236,7 @@ def test_table_takes_the_name_without_the_column(m, removal):
     m.source(USERS)
     catch_up(m, *FLAG)
     m.source(removal, USERS, RENAME, "CREATE TABLE other (k int PRIMARY KEY, ssn text)")
-    output = catch_up(m, *FLAG)
+    output = catch_up(m, *FLAG, status=1)
     assert (m.states()["users"], m.states()["other"]) == ("skipped", "current")
     catch_up(m, "--as-null", "users.tax_id", *printed_release(output))
     assert m.target("SELECT * FROM users") == [[1, "plain", None]]
@@ -246,9 +246,9 @@ def test_held_back_table_is_renamed(m):
     m.source(USERS)
     catch_up(m, *FLAG)
     m.source("DROP TABLE users", USERS, RENAME)
-    catch_up(m)
+    catch_up(m, status=1)
     m.source("ALTER TABLE users RENAME TO people")
-    m.sync(*printed_release(catch_up(m)))
+    m.sync(*printed_release(catch_up(m, status=1)))
 
 
 def test_columns_of_the_row_type(m):
@@ -267,10 +267,10 @@ def test_columns_of_the_row_type(m):
     for name, value in values.items():
         m.source(f"CREATE TABLE {name} (k, v) AS SELECT k, {value}")
         m.source(f"ALTER TABLE {name} ADD PRIMARY KEY (k)")
-    output = catch_up(m)
+    output = catch_up(m, status=1)
     assert {name for name, state in m.states().items() if state == "skipped"} == set(values)
-    assert "copied table listed" in catch_up(m, "--as-null", "listed.v")
-    m.run("--once", *printed_release(output))
+    assert "copied table listed" in catch_up(m, "--as-null", "listed.v", status=1)
+    m.run("--once", *printed_release(output), status=1)
     assert [name for name, rows in m.stored().items() if "SECRET" in str(rows)] == ["whole"]
 
 
@@ -319,10 +319,10 @@ def test_column_in_each_of_the_most_tables(m):
     """The tables have no key, which spares their copies."""
     tables = [f"customer_table{i}" for i in range(1000)]
     m.source(";".join(f"CREATE TABLE {name} (search_vector int)" for name in tables))
-    m.run("--once", "--as-null", ",".join(f"{name}.search_vector" for name in tables))
+    m.run("--once", "--as-null", ",".join(f"{name}.search_vector" for name in tables), status=1)
     m.source(f"ALTER TABLE {tables[0]} ADD k int PRIMARY KEY")
     m.source(f"INSERT INTO {tables[0]} VALUES (7, 1)")
-    m.run("--once")
+    m.run("--once", status=1)
     assert m.target(f"SELECT * FROM {tables[0]}") == [[None, 1]]
 
 
@@ -347,17 +347,13 @@ def test_list_of_release_3(m):
     assert m.target("SELECT * FROM part") == [[None, "plain", 2]]
 
 
-@pytest.mark.parametrize(
-    "column", ["int GENERATED ALWAYS AS (k) STORED", "regclass", "date DEFAULT 'infinity'", "users"]
-)
+@pytest.mark.parametrize("column", ["regclass", "date DEFAULT 'infinity'", "users"])
 def test_printed_flag_can_be_pasted_into_a_shell(m, column):
     name = "a';echo $HOME;'b"
-    if m.postgres.version >= 18:  # which sends stored columns
-        column = column.replace("STORED", "VIRTUAL")
     m.source(USERS)
     m.source(f'CREATE TABLE t (k int PRIMARY KEY, "{name}" {column}); INSERT INTO t VALUES (1)')
-    output = m.run("--once", *FLAG, status=0 if column in ("regclass", "users") else 1)
-    flag = re.search(r"--as-(null|text) '?t\..*", output)[0]
+    output = m.run("--once", *FLAG, status=1)
+    flag = re.search(r"--as-(null|text) '?t\..*", output)[0].partition(" (to try again")[0]
     words = subprocess.check_output(f"printf '%s\\n' {flag}", shell=True, text=True).splitlines()
     assert words[1:] == [f"t.{name}"]
     assert "copied table t:" in catch_up(m, *FLAG, *words)

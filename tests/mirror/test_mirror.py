@@ -6,7 +6,6 @@ import itertools
 import json
 import pty
 import re
-import shlex
 import shutil
 import signal
 import subprocess
@@ -207,9 +206,10 @@ def test_large_keyless_table_stops_at_a_delete(m, rows, width):
     m.run("--once")
     m.source("DELETE FROM t WHERE k = 1")
     for _ in range(2):  # a service that restarts must not copy it each time
-        assert re.search("tidegate: .* table t: .* add a key", m.run("--once", status=1))
-    m.target("DROP TABLE t") if width == 1 else m.source("ALTER TABLE t ADD PRIMARY KEY (k)")
-    assert m.sync() == {"t"}
+        assert re.search("table t is not mirrored: .* add a key", m.run("--once", status=1))
+    if width > 1:
+        m.source("ALTER TABLE t ADD PRIMARY KEY (k)")
+    assert m.sync(*(["--retry", "t"] if width == 1 else [])) == {"t"}
 
 
 def test_generated_columns(m):
@@ -225,9 +225,9 @@ def test_generated_columns(m):
         assert m.sync() == {"t"}
     for name in "gh":
         m.source(add % ("t", name, "VIRTUAL" if m.postgres.version >= 18 else "STORED"), WRITE)
-        flag, error = m.run("--once", status=1).splitlines()
-        assert f"generated columns t.{name};" in error
-        m.run("--once", *shlex.split(flag))
+        assert "table t is mirrored, but it lacks the generated columns" in m.run("--once")
+    [[note]] = m.target("SELECT reason FROM _mirror WHERE name = 't'")
+    assert note.endswith(": g, h") and f"t: equal, 5 rows, but {note}" in m.run("--verify")
     m.source(WRITE, "ALTER TABLE t DROP g, DROP h")
     assert not m.sync()
 
@@ -251,7 +251,7 @@ def test_labels_are_added_to_an_enum(m):
 @pytest.mark.parametrize("name", ["__DORIS_x", "K", "a\tb"])
 def test_column_name_that_cannot_be_used(m, name):
     m.source(f'CREATE TABLE t (k int PRIMARY KEY, "{name}" int)')
-    assert "run ALTER TABLE public.t RENAME" in m.run("--once")
+    assert "run ALTER TABLE public.t RENAME" in m.run("--once", status=1)
     [[reason]] = m.target("SELECT reason FROM _mirror WHERE state = 'skipped'")
     m.source(reason.split("; run ")[1].replace("...", "other"))
     assert m.sync() == {"t"}
@@ -281,7 +281,7 @@ def test_names(m):
     m.source("CREATE TABLE s.child () INHERITS (s.t); INSERT INTO s.child VALUES (2)")
     m.source("INSERT INTO s.t VALUES (1)")
     assert "no table 'typo'" in m.run("--once", "--tables", "s.*,typo", status=1)
-    m.run("--once", "--tables", "s.*")
+    m.run("--once", "--tables", "s.*,-s.child")
     m.source("UPDATE s.t SET k = k + 2")
     m.run("--once")
     assert m.stored() == {"s__t": (["k"], ["(3,)"])}
@@ -461,30 +461,37 @@ def test_source_returns_to_a_disk_snapshot(m, history):
 
 
 def test_rename_and_drop_wait_for_the_backlog(m):
-    m.source(TABLE, PARTITIONED, "CREATE TABLE big (k serial PRIMARY KEY, v text, d date)")
+    m.source(TABLE, PARTITIONED, "CREATE TABLE big (k serial PRIMARY KEY, v text)")
     m.sync()
     ends_batch = "INSERT INTO big (v) SELECT repeat('x', 1000000) FROM generate_series(1, 35)"
     m.source(f"{WRITE}; DELETE FROM p WHERE k = 1; {ends_batch}; TRUNCATE big")
     halfway = m.expected()
-    m.source("INSERT INTO big (d) VALUES ('infinity')", "DELETE FROM big", WRITE)
+    m.source(f"INSERT INTO big (v) VALUES (repeat('x', 900000) || 'held back'); {WRITE}")
     m.source("DROP TABLE p; ALTER TABLE t RENAME TO u", TABLE)
-    assert "cannot store infinity" in m.run("--once", status=1)
-    assert m.stored() == halfway
+    with m.use_proxy(rate=None).hold(b"held back"):
+        child = m.start()
+        tide.wait_until("the first batch is applied", lambda: m.stored() == halfway)
+        child.kill()
     [lags] = m.target("SELECT lag_ms, lag_bytes, retained_bytes FROM _mirror WHERE oid = 0")
     assert lags[0] > 0 and 0 < lags[1] <= lags[2]
-    assert m.states() == {None: "copying", "big": "copying", "t": "altering", "p": "altering"}
-    assert m.sync() == {"big", "t"}
+    assert m.states() == {None: "altering", "big": "current", "t": "altering", "p": "altering"}
+    assert m.sync() == {"t"}
     assert set(m.states().values()) == {"current"}
 
 
 def test_restart_while_columns_are_ahead(m):
-    m.source(TABLE, "CREATE TABLE bad (d date PRIMARY KEY)")
+    m.source(TABLE, "CREATE TABLE big (k serial PRIMARY KEY, v text)")
     m.sync()
-    m.source(WRITE, "INSERT INTO bad VALUES ('infinity')", "DELETE FROM bad")
+    ends_batch = "INSERT INTO big (v) SELECT repeat('x', 1000000) FROM generate_series(1, 35)"
+    m.source(f"{WRITE}; {ends_batch}; TRUNCATE big")
+    m.source(f"INSERT INTO big (v) VALUES (repeat('x', 900000) || 'held back'); {WRITE}")
     m.source("ALTER TABLE t DROP a", WRITE)
-    m.run("--once", status=1)
+    with m.use_proxy(rate=None).hold(b"held back"):
+        child = m.start()
+        tide.wait_until("the first batch is applied", lambda: 11 in m.scan("t")[0]["k"].to_pylist())
+        child.kill()
     assert m.states()["t"] == "altering"
-    assert m.sync() == {"bad"}
+    assert not m.sync()
 
 
 def test_table_of_another_owner(m):
@@ -492,8 +499,9 @@ def test_table_of_another_owner(m):
     m.source(f"GRANT CREATE ON DATABASE {m.db} TO {m.db}; ALTER TABLE t OWNER TO {m.db}")
     m.url = m.postgres.url(m.db, m.db)
     assert "copied table t" in m.run("--once", "--tables", "t")
-    *commands, error = m.run("--once", "--tables", "*", status=1).splitlines()
-    assert "--tables" in error and all("public.p" in command for command in commands)
+    output = m.run("--once", "--tables", "*", status=1)
+    commands = re.findall("^(?:GRANT|ALTER) .*", output, re.MULTILINE)
+    assert "--tables '*,-public.p'" in output
     m.source(*commands)
     assert m.sync("--tables", "*") == {"p"}
 
@@ -646,11 +654,12 @@ def test_value_that_cannot_be_stored(m, kind, value, flag):
     m.sync()
     m.source(f"INSERT INTO t VALUES (7, {value})")
     for _ in "stream", "copy":
-        output = m.run("--once", status=1)
-        assert "tidegate: table t, key (k=7), column v:" in output and f"{flag} t.v" in output
+        output = m.run("--once", "--retry", "t", status=1)
+        assert "not mirrored: table t, key (k=7), column v:" in output and f"{flag} t.v" in output
     m.source("UPDATE t SET v = NULL")
-    m.sync()
+    m.sync("--retry", "t")
     m.source(f"UPDATE t SET v = {value}")
+    m.run("--once", status=1)
     m.run("--once", flag, "t.v")
     m.source("UPDATE t SET k = 8")
     m.run("--verify")
@@ -663,9 +672,12 @@ def test_text_that_is_not_unicode(m):
     m.source("CREATE TABLE t (k int PRIMARY KEY, v text)")
     m.sync()
     m.source("INSERT INTO t VALUES (1, 'é'), (2, chr(129))")
-    assert re.search("tidegate: could not copy table t: .*0x81", m.run("--once", status=1))
+    m.source("CREATE TABLE other (k int PRIMARY KEY)")
+    assert re.search("table t is not mirrored: .*0x81", m.run("--once", status=1))
+    m.source("UPDATE t SET v = v")
+    assert "copied table other" not in m.run("--once", status=1)
     m.source("UPDATE t SET v = '' WHERE k = 2")
-    m.sync()
+    assert m.sync("--retry", "t") == {"t"}
     m.source(WRITE)
     assert not m.sync()
 
@@ -673,7 +685,7 @@ def test_text_that_is_not_unicode(m):
 def test_table_with_too_many_columns(m):
     m.source(f"CREATE TABLE w (k int PRIMARY KEY, {','.join(f'c{i} int' for i in range(1024))})")
     m.source(TABLE)
-    assert "public.w is not mirrored: it has over 1024 columns" in m.run("--once")
+    assert "w is not mirrored: it has over 1024 columns" in m.run("--once", status=1)
     m.source("ALTER TABLE w DROP c0")
     assert m.sync() == {"w"}
 
@@ -681,13 +693,13 @@ def test_table_with_too_many_columns(m):
 def test_replica_identity(m):
     m.source(TABLE, PARTITIONED, "ALTER TABLE p1 REPLICA IDENTITY NOTHING")
     m.source("CREATE TABLE bare AS SELECT 1 AS v FROM generate_series(1, 2)")
-    output = m.run("--once")
+    output = m.run("--once", status=1)
     assert (
         "ALTER TABLE public.bare REPLICA IDENTITY FULL" in output
         and "partition public.p1" in output
     )
     m.source("UPDATE bare SET v = 2; UPDATE p SET v = 'c'; ALTER TABLE t DROP CONSTRAINT t_pkey")
-    m.run("--once")
+    m.run("--once", status=1)
     assert m.states() == {None: "current", "t": "skipped", "p": "skipped", "bare": "skipped"}
     m.source(WRITE, *(f"ALTER TABLE {name} REPLICA IDENTITY FULL" for name in ("t", "p1", "bare")))
     assert m.sync() == {"t", "p", "bare"}
@@ -743,7 +755,7 @@ def test_names_of_objects_are_refused(m):
     m.sync()
     m.source("ALTER TYPE region ADD ATTRIBUTE w who")
     m.source("ALTER TABLE t ADD c regclass DEFAULT 't', ADD l aclitem[], ADD m pg_am, ADD o oid")
-    assert "add --as-null t.r,t.c,t.l,t.m\n" in m.run("--once", "--as-text", "t.c")
+    assert "add --as-null t.r,t.c,t.l,t.m\n" in m.run("--once", "--as-text", "t.c", status=1)
     assert m.states()["t"] == "skipped"
     m.run("--once", "--as-null", "t.r,t.c,t.l,t.m")
     assert "t: equal" in m.run("--verify")
@@ -837,7 +849,8 @@ def test_copy_resumes_and_survives_concurrent_ddl(m):
     m.source("INSERT INTO b VALUES ('infinity'); INSERT INTO c VALUES ('2020-01-01')")
     assert "copied table a" in m.run("--once", status=1)
     m.source("DELETE FROM b WHERE v = 'infinity'; INSERT INTO a VALUES ('2020-01-01')")
-    child = m.start("--once")
+    m.target("DROP TABLE c")
+    child = m.start("--once", "--retry", "b")
     snapshot = (
         "SELECT 1 FROM pg_replication_slots WHERE temporary AND confirmed_flush_lsn IS NOT NULL"
     )

@@ -1,0 +1,169 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One table's trouble stops only that table, and --tables can exclude it."""
+
+import contextlib
+import re
+import shlex
+
+import pytest
+
+import tide
+from mirrored import Mirrored
+
+GOOD = "CREATE TABLE good (k serial PRIMARY KEY)"
+BAD = "CREATE TABLE bad (k int PRIMARY KEY, d date); INSERT INTO bad VALUES (1)"
+SECRET = "CREATE TABLE secret (k int PRIMARY KEY); INSERT INTO secret VALUES (1)"
+
+
+@pytest.fixture
+def m(postgres, node):
+    with contextlib.closing(Mirrored(postgres, node)) as pair:
+        pair.source(GOOD)
+        yield pair
+
+
+def reason(m, table):
+    return m.target(f"SELECT reason FROM _mirror WHERE name = '{table}'")[0][0]
+
+
+def wait_state(m, table, state):
+    tide.wait_until(f"{table} is {state}", lambda: m.states().get(table) == state)
+
+
+def assert_others_follow(m):
+    [(key, lsn)] = m.source("INSERT INTO good DEFAULT VALUES RETURNING k, pg_current_wal_lsn()")
+    confirmed = f"""SELECT 1 FROM pg_replication_slots
+        WHERE slot_name = '{m.slot}' AND confirmed_flush_lsn > '{lsn}'"""
+    tide.wait_until("the slot advances", lambda: m.source(confirmed))
+    tide.wait_until("the row arrives", lambda: [key] in m.target("SELECT k FROM good"))
+
+
+def printed_exclusion(output):
+    return shlex.split(re.search("^--tables .*", output, re.MULTILINE)[0])
+
+
+@pytest.mark.parametrize("where", ["copy", "stream"])
+def test_bad_value_stops_its_table_until_a_retry(m, where):
+    m.source(BAD)
+    if where == "stream":
+        m.sync()
+    m.source("INSERT INTO good DEFAULT VALUES; UPDATE bad SET d = 'infinity'")
+    child = m.start()
+    wait_state(m, "bad", "skipped")
+    wait_state(m, "good", "current")
+    assert_others_follow(m)
+    # Another read would now succeed, so a table that stays skipped has not been read.
+    m.source("UPDATE bad SET d = NULL", SECRET, "CREATE INDEX ON bad (d); ANALYZE")
+    assert "1 selected table is not mirrored: bad;" in m.run("--once", status=1)
+    output = m.run("--verify", status=1)
+    assert "good: equal, 2 rows" in output and "bad: not mirrored: " in output
+    assert "named 'typo'" in m.run("--once", "--retry", "typo", status=1)
+    assert m.sync(*shlex.split(re.search(r"--retry '.*'", reason(m, "bad"))[0])) == {"bad"}
+    assert_others_follow(m)
+    assert child.poll() is None
+
+
+def test_stopped_table_resumes_when_its_definition_changes(m):
+    m.source(BAD)
+    m.sync()
+    m.source("UPDATE bad SET d = 'infinity'")
+    m.run("--once", status=1)
+    m.source("ALTER TABLE bad RENAME TO worse")
+    m.run("--once", status=1)
+    assert m.target("SELECT * FROM worse") == [[1, None]]
+    m.source("ALTER TABLE worse DROP d")
+    assert m.sync() == {"worse"}
+
+
+def test_privileges_of_one_table(m):
+    m.source(BAD, f"CREATE USER {m.db} REPLICATION; GRANT CREATE ON DATABASE {m.db} TO {m.db}")
+    m.source(*(f"ALTER TABLE {name} OWNER TO {m.db}" for name in ("good", "bad")), SECRET)
+    m.url = m.postgres.url(m.db, m.db)
+    child = m.start()
+    m.wait_current()
+    assert m.states()["secret"] == "skipped"
+    m.source("ALTER TABLE bad ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY")
+    wait_state(m, "bad", "skipped")
+    assert_others_follow(m)
+    m.source(reason(m, "bad").split(" run ", 1)[1])
+    wait_state(m, "bad", "current")
+    assert child.poll() is None
+
+
+def test_printed_exclusion_keeps_the_earlier_ones(m):
+    m.source(SECRET, """CREATE TABLE "it's" (k int); CREATE SCHEMA s; CREATE SCHEMA empty""")
+    m.source("CREATE TABLE s.t (k int PRIMARY KEY)", "CREATE TABLE s__t (v int PRIMARY KEY)")
+    assert "no table 'secert'" in m.run("--once", "--tables", "*,-secert", status=1)
+    assert "only exclusions" in m.run("--once", "--tables=-secret", status=1)
+    assert [m.db] not in m.cluster.sql("SHOW DATABASES")["data"]
+    output = m.run("--once", "--tables", "*,-secret,-empty.*", status=1)
+    m.source("DROP TABLE secret")
+    m.run("--once", *printed_exclusion(output))
+    m.source(SECRET)
+    m.run("--verify")
+    assert m.stored() == {"good": (["k"], []), "s__t": (["k"], [])}
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "ALTER TABLE secret RENAME TO other",
+        """CREATE TABLE other (k int PRIMARY KEY) PARTITION BY RANGE (k);
+        ALTER TABLE other ATTACH PARTITION secret DEFAULT""",
+    ],
+    ids=["renamed", "attached"],
+)
+def test_excluded_rows_under_another_name_are_held_back(m, change):
+    m.source(SECRET)
+    m.run("--once", "--tables", "*,-secret")
+    m.source(change)
+    assert "that -secret excluded" in m.run("--once", "--tables", "*,-secret", status=1)
+    assert set(m.stored()) == {"good"}
+    assert m.sync("--tables", "*,-secret,other") == {"other"}
+
+
+def test_unique_index_is_the_key(m):
+    for name in "plain", "whole":
+        m.source(f"""CREATE TABLE {name} (a int UNIQUE, b int NOT NULL, c int NOT NULL);
+            CREATE UNIQUE INDEX ON {name} (b) WHERE a > 0; CREATE UNIQUE INDEX ON {name} (b, (-c));
+            CREATE UNIQUE INDEX "{name} key" ON {name} (c) INCLUDE (a);
+            INSERT INTO {name} VALUES (NULL, 0, 1), (NULL, 0, 2)""")
+    m.source("ALTER TABLE whole REPLICA IDENTITY FULL")
+    m.run("--once", status=1)
+    assert "UNIQUE KEY(`c`)" in m.target("SHOW CREATE TABLE whole")[0][1]
+    m.source(reason(m, "plain").split("; run ")[1], "UPDATE whole SET c = c + 2")
+    assert m.sync() == {"plain"}
+    m.source('DROP INDEX "whole key"', "INSERT INTO whole VALUES (NULL, 1, 3)")
+    assert m.sync() == {"whole"}
+
+
+def test_parent_is_reported_with_its_children(m):
+    m.source("CREATE TABLE child (PRIMARY KEY (k)) INHERITS (good); INSERT INTO child VALUES (1)")
+    note = "it lacks the rows of the tables that inherit from it: public.child"
+    assert note in m.run("--once") and reason(m, "good") == note
+    assert f"good: equal, 0 rows, but {note}" in m.run("--verify")
+    m.source("ALTER TABLE child NO INHERIT good")
+    assert not m.sync() and reason(m, "good") == ""
+
+
+@pytest.mark.slow
+def test_table_that_tidegate_refuses(m):
+    m.sync()
+    m.target("CREATE VIEW bad AS SELECT k FROM good")
+    m.source(BAD)
+    m.start()
+    tide.wait_until("it stops", lambda: m.states().get("bad") == "skipped", seconds=180)
+    assert_others_follow(m)
+    m.target("DROP VIEW bad")
+    assert m.sync("--retry", "bad") == {"bad"}
+
+
+@pytest.mark.slow
+def test_limit_counts_only_mirrored_tables(m):
+    m.source("CREATE TABLE early (k int)")
+    m.source(";".join(f"CREATE TABLE t{i} (k int PRIMARY KEY)" for i in range(999)))
+    assert "1 selected table is not mirrored: early;" in m.run("--once", status=1)
+    m.source("ALTER TABLE early ADD PRIMARY KEY (k)")
+    assert "early is not mirrored: the mirror already has 1000" in m.run("--once", status=1)
+    m.source("DROP TABLE t0")
+    assert "copied table early" in m.run("--once")
