@@ -350,3 +350,27 @@ groups:
         annotations:
           summary: An error cancelled a load job in the last hour.
           runbook: docs/operate/monitoring.md#tidegateloadjobfailed
+
+      - alert: TidegateWriterOverdue
+        expr: max by (cluster) (tidegate_writers_overdue) > 0
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: A mirror or another writer has missed its deadline, so its tables may be stale.
+          runbook: docs/operate/monitoring.md#tidegatewriteroverdue
+
+      - alert: TidegateTablesStopped
+        expr: max by (cluster) (tidegate_tables_stopped) > 0
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: A mirror or another writer has stopped updating a table.
+          runbook: docs/operate/monitoring.md#tidegatetablesstopped
+
+      - alert: TidegateTablesIncomplete
+        expr: max by (cluster) (tidegate_tables_incomplete) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: A mirror or another writer has been loading tables for six hours.
+          runbook: docs/operate/monitoring.md#tidegatetablesincomplete

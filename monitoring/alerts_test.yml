@@ -498,3 +498,36 @@ tests:
       - expr: sum by (cluster) (ALERTS{alertname="TidegateLoadJobFailed", alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_writers_overdue{cluster="bad"}
+        values: 1+0x60
+      - series: tidegate_writers_overdue{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateWriterOverdue", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_tables_stopped{cluster="bad"}
+        values: 1+0x60
+      - series: tidegate_tables_stopped{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateTablesStopped", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_tables_incomplete{cluster="bad"}
+        values: 1+0x480
+      - series: tidegate_tables_incomplete{cluster="good"}
+        values: 0+0x120 1+0x360
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateTablesIncomplete", alertstate="firing"})
+        eval_time: 7h
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]

@@ -171,7 +171,8 @@ static int drop(struct mirror *m)
     if (column_rules_start(m, &(struct column_flags){0}) != 0)
         log_warn("mirror", "could not look for renamed columns: %s", m->msg.text);
     m->source_id[0] = '\0';
-    return position_commit(m);
+    err = position_commit(m);
+    return err != 0 ? err : freshness_clear(m);
 }
 
 /* Sets *is_continued if the source has the history that the position refers to. */
@@ -366,12 +367,15 @@ static int run(struct command *command)
         m->is_brief = command->once || command->verify;
         m->stopping = &stopping;
         m->refusals = &command->refusals;
+        m->freshness.keeps_deadline = !m->is_brief && !command->drop;
         m->target = (struct target){.client = command->client,
                                     .reader = command->reader,
                                     .db = command->connect.db,
                                     .msg = &m->msg};
         command->has_written = false;
-        const int err = attempt(command, m);
+        int err = attempt(command, m);
+        if (err == 0 && command->once)
+            err = freshness_end_deadline(m);
         const struct tg_errmsg msg = m->msg;
         if (m->has_progressed)
             failures = refusals = 0;

@@ -61,6 +61,7 @@ struct mirror_table {
     uint64_t saved_version;
     bool is_unsaved; /* in more than its version */
     bool is_listed;
+    bool is_declared; /* as incomplete; see freshness.c */
     /* The values that --invalid-as-null has replaced since they were last logged, and when that was. */
     uint64_t invalid_count, invalid_logged_ms;
     struct buf relation; /* its last RELATION message */
@@ -73,6 +74,17 @@ struct source_commit {
     uint64_t lsn, us;
 };
 
+/* See freshness.c. Times are monotonic. */
+struct mirror_freshness {
+    bool keeps_deadline; /* the mirror runs until it is stopped; set by the owner */
+    bool is_unsupported; /* the cluster was below feature level 4 at the last request */
+    struct target_declaration declared; /* from the last response */
+    uint64_t checksum; /* of the list that was last sent; 0 if the list must be sent again */
+    uint64_t goal_lsn,
+        goal_ms; /* the end of the source's WAL at some time; goal_ms is 0 if unset */
+    uint64_t renewed_ms;
+};
+
 struct mirror {
     const char *url;
     char *settings[SETTING_COUNT];
@@ -81,6 +93,7 @@ struct mirror {
     const volatile sig_atomic_t *stopping;
     struct source catalog, stream, snapshot;
     struct target target;
+    struct mirror_freshness freshness;
     struct mirror_table *tables; /* by oid */
     struct stop_refusals *refusals;
 
@@ -159,6 +172,19 @@ int position_stamp(struct mirror *m);
 int position_begin(struct mirror *m);
 /* Commits the loads so far, if any, together with the position and the states of the tables. */
 int position_commit(struct mirror *m);
+
+/* ---- freshness.c ---- */
+
+/* Declares the tables that are not current. Call it before a commit, and with is_visible once that
+ * commit is visible. Only the second call takes tables off the list. */
+int freshness_declare_tables(struct mirror *m, bool is_visible);
+/* Renews the deadline if that is due and deserved. All commits before `lsn` have been applied, and
+ * m->source_lsn was read no earlier than source_ms. */
+int freshness_note_position(struct mirror *m, uint64_t lsn, uint64_t source_ms);
+/* Removes the deadline, and keeps the list. */
+int freshness_end_deadline(struct mirror *m);
+/* Removes the deadline and the list. */
+int freshness_clear(struct mirror *m);
 
 /* ---- reconcile.c ---- */
 

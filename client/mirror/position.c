@@ -344,8 +344,10 @@ static void log_invalid_counts(struct mirror *m)
 int position_commit(struct mirror *m)
 {
     char headers[160];
-    int err = position_begin(m);
+    int err = freshness_declare_tables(m, false);
 
+    if (err == 0)
+        err = position_begin(m);
     /* The version is named by its time, since numbers are refused if the database was created again. */
     snprintf(headers, sizeof headers,
              JSON_LINES "partial_columns: true\r\nif_version: %" PRIu64 "\r\n",
@@ -357,5 +359,6 @@ int position_commit(struct mirror *m)
     m->saved_ms = clock_monotonic_ms(clock_system());
     log_invalid_counts(m);
     free_removed(m);
-    return position_refresh(m);
+    err = position_refresh(m);
+    return err != 0 ? err : freshness_declare_tables(m, true);
 }

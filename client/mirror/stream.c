@@ -337,6 +337,8 @@ int stream_follow(struct mirror *m, uint64_t end)
         const uint64_t received_ms = now_ms();
         if (err == 0 && (err = reconcile_tables(m)) == 0)
             err = apply_batch(m, &batch);
+        if (err == 0)
+            err = freshness_note_position(m, batch.lsn, received_ms);
         batch.apply_ms = now_ms() - received_ms;
         while (err == 0 && reconcile_is_due(m))
             err = reconcile_tables(m);

@@ -83,6 +83,32 @@ bool target_is_ready(struct target *t)
                client_json_uint(data, "total_backend_num");
 }
 
+int target_declare(struct target *t, const char *table, struct slice body,
+                   struct target_declaration *result)
+{
+    const struct json_value *data;
+    struct http_reply reply = {0};
+    struct json_doc *doc = NULL;
+    struct buf url = BUF_INIT;
+
+    client_target(&url, t->db, table, "_freshness");
+    int err =
+        client_request(t->reader, "POST", text_of(&url), NULL, body.data, body.len, &reply, t->msg);
+    if (err == 0 && (err = client_envelope(&reply, &doc, &data, t->msg)) == 0) {
+        result->has_deadline = json_value_get(data, "due_in_s") != NULL;
+        result->incomplete_count = client_json_uint(data, "incomplete");
+    } else if (err == TG_REFUSED &&
+               json_doc_parse(reply.body.data, reply.body.len, NULL, &doc, NULL) == 0) {
+        if (strcmp(client_json_str(json_doc_root(doc), "msg", ""), tg_err_name(TG_UNSUPPORTED)) ==
+            0)
+            err = TG_UNSUPPORTED;
+    }
+    json_doc_close(doc);
+    http_reply_close(&reply);
+    buf_close(&url);
+    return err;
+}
+
 /* ---- Transactions ---- */
 
 static int parse_outcome(const struct http_reply *reply, const char *field, struct json_doc **doc,

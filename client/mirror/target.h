@@ -35,6 +35,15 @@ int target_commit(struct target *target);
 /* Tries to abort the transaction with that label, or with NULL the open one, if any. */
 void target_abort(struct target *target, const char *label);
 
+/* What a table's declaration of freshness has. */
+struct target_declaration {
+    bool has_deadline;
+    uint64_t incomplete_count;
+};
+/* Sends a JSON body to the table's route _freshness. TG_UNSUPPORTED below feature level 4. */
+int target_declare(struct target *target, const char *table, struct slice body,
+                   struct target_declaration *result);
+
 /* Appends whole rows and counts them. Appends nothing at the end. */
 typedef int target_producer(void *data, struct buf *out, uint64_t *rows);
 /* Adds all rows to the open transaction, or fails. `produce` may be NULL. */

@@ -96,6 +96,12 @@ bool job_excludes(const struct job *job, const char *table)
     return job->lake.excluded != NULL && list_has(job->lake.excluded, table);
 }
 
+void job_clear_stale(struct job *job)
+{
+    record_close(stale_tables_record, &job->stale_in_round);
+    record_close(stale_tables_record, &job->stale_in_set);
+}
+
 bool job_has_envelope(const struct job *job)
 {
     const char *envelope = properties_get(&job->targets[0].headers, "envelope");

@@ -4,6 +4,7 @@
 #define TG_COMMON_CATALOG_JOB_H
 
 #include "common/base/err.h"
+#include "common/catalog/freshness.h"
 #include "common/catalog/properties.h"
 
 enum {
@@ -178,7 +179,10 @@ RECORD_DECLARE(job_export, JOB_EXPORT_FIELDS);
     F(SINCE(2, RECORD(job_export)), lake)      /* of an export */                                  \
     F(SINCE(3, UINT(version_t)), last_version) /* that a Routine Load committed; 0 if unknown */   \
     F(SINCE(3, UINT(version_t)), failed_at)    /* the table's, if a round has paused the export */ \
-    F(SINCE(3, UINT(uint64_t)), lossy_us) /* of the last batch with changed or unknown values */
+    F(SINCE(3, UINT(uint64_t)), lossy_us) /* of the last batch with changed or unknown values */   \
+    /* Of a database export, at the times of lake.round and lake.set. No command has them. */      \
+    F(SINCE(4, RECORD(stale_tables)), stale_in_round)                                              \
+    F(SINCE(4, RECORD(stale_tables)), stale_in_set)
 RECORD_DECLARE(job, JOB_FIELDS);
 
 static inline bool job_has_ended(const struct job *job)
@@ -218,6 +222,8 @@ bool job_gains_fingerprint(const struct job *job, const struct job_range *range)
 bool job_is_positioned(const struct job *job);
 /* True for a database export whose exclude_tables has the name. */
 bool job_excludes(const struct job *job, const char *table);
+/* Frees and empties stale_in_round and stale_in_set. */
+void job_clear_stale(struct job *job);
 /* True for a Routine Load of change events. */
 bool job_has_envelope(const struct job *job);
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts);

@@ -304,6 +304,24 @@ OPERATION(TXN_DISMISS, 128, step, op_dismiss_expired, .need = PRIV_LOAD,
         {"all", NULL, OP_SWITCH, .rule = OP_ONE_OF}},
     .columns = {{NULL, "remaining", RESULT_NUMBER}})
 
+/* ---- Freshness ---- */
+
+#define FRESHNESS_COLUMNS {{NULL, "due_in_s", RESULT_NUMBER}, {NULL, "incomplete", RESULT_NUMBER}}
+
+/* Writers repeat it every few seconds, so it is not in the audit trail. */
+OPERATION(FRESHNESS_DECLARE, 129, step, op_declare_freshness, .need = PRIV_LOAD,
+    .method = "POST", .path = "/api/{db}/{table}/_freshness", .takes_body = true,
+    .handler_audits = true,
+    .columns = FRESHNESS_COLUMNS)
+
+OPERATION(FRESHNESS_CLEAR, 130, step, op_clear_freshness, .need = PRIV_LOAD,
+    .method = "DELETE", .path = "/api/{db}/{table}/_freshness",
+    .command = "clear-writer",
+    .help = {"DB.TABLE", "stop reporting a writer that is gone for good",
+        "Removes the deadline and the list of incomplete tables that a writer has declared on the\n"
+        "table. The data stays as stale as it is, but the status and exports no longer say so."},
+    .columns = FRESHNESS_COLUMNS, .line = "removed the writer's declaration")
+
 /* ---- Layout ---- */
 
 OPERATION(CLUSTERING, 21, step, op_cluster, .need = PRIV_ALTER,

@@ -288,6 +288,29 @@ static void set_limit_metrics(const struct state *state, uint64_t bytes_max)
                    (int64_t)percent[i]);
 }
 
+static void set_freshness_metrics(const struct consensus *consensus)
+{
+    const struct table *table =
+        consensus_is_leader(consensus) ? consensus_state(consensus)->catalog.tables : NULL;
+    uint64_t overdue = 0, incomplete = 0, stopped = 0;
+
+    for (; table != NULL; table = table->hh.next) {
+        if (!table_is_live(table))
+            continue;
+        overdue += freshness_is_overdue(&table->freshness, consensus->ops->elapsed_ms(consensus));
+        incomplete += table->freshness.incomplete.count;
+        for (uint32_t i = 0; i < table->freshness.incomplete.count; i++)
+            stopped += table->freshness.incomplete.list[i].is_stopped;
+    }
+    metrics_set_gauge("tidegate_writers_overdue",
+                      "writers that have missed their declared deadline (leader only)", overdue);
+    metrics_set_gauge("tidegate_tables_stopped",
+                      "tables that their writers have stopped updating (leader only)", stopped);
+    metrics_set_gauge("tidegate_tables_incomplete",
+                      "tables that their writers are still loading or changing (leader only)",
+                      incomplete - stopped);
+}
+
 static void set_memory_metrics(const struct coordinator *c)
 {
     metrics_set_gauge("tidegate_memory_limit_bytes", "the memory budget", c->memory.limit);
@@ -322,6 +345,7 @@ void coordinator_metrics_refresh(void *data)
     metrics_set_gauge("tidegate_erasure_overdue_tables",
                       "tables that may store deleted data beyond erasure_seconds (leader only)",
                       count_overdue_erasures(c->core.dispatch.consensus));
+    set_freshness_metrics(c->core.dispatch.consensus);
     set_limit_metrics(state, c->options->state_memory_max);
     metrics_set_gauge("tidegate_state_limit_bytes", "the option state_memory_max",
                       c->options->state_memory_max);

@@ -295,6 +295,60 @@ paths:
                           remaining: {type: integer, format: int64, description: Those of the database that are still reported}
         default: {$ref: '#/components/responses/Error'}
 
+  /api/{db}/{table}/_freshness:
+    post:
+      operationId: declareFreshness
+      tags: [Loads]
+      summary: Declare a writer's deadline, its incomplete tables, or both
+      x-requires: [LOAD_PRIV]
+      parameters: [{$ref: '#/components/parameters/db'}, {$ref: '#/components/parameters/table'}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                within_s: {type: integer, format: int64, minimum: 0, description: Seconds until the deadline; 0 removes it}
+                if_version: {type: integer, format: int64, description: Fail unless this is the table's latest version}
+                incomplete:
+                  type: array
+                  maxItems: 1024
+                  items:
+                    type: object
+                    required: [table]
+                    properties:
+                      table: {type: string}
+                      reason: {type: string}
+                      stopped: {type: boolean}
+            example: {within_s: 90000}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Freshness'}}}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: clearFreshness
+      tags: [Loads]
+      summary: Remove a writer's declaration
+      x-requires: [LOAD_PRIV]
+      parameters: [{$ref: '#/components/parameters/db'}, {$ref: '#/components/parameters/table'}]
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Freshness'}}}
+        default: {$ref: '#/components/responses/Error'}
+
   /api/{db}/_cancel:
     post:
       operationId: cancelLoad
@@ -3047,6 +3101,11 @@ components:
         tablets_degraded: {type: integer, format: int64, description: 'With a quorum, but a replica is down, full or lagging'}
         tablets_unreadable: {type: integer, format: int64}
         tablets_changing: {type: integer, format: int64, description: Yet to follow a change of replication_num}
+    Freshness:
+      type: object
+      properties:
+        due_in_s: {type: integer, format: int64, description: Absent without a deadline; 0 once it has passed}
+        incomplete: {type: integer, description: The number of listed tables}
     Replication:
       type: object
       properties:

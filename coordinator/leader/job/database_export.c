@@ -51,6 +51,11 @@ struct database_survey database_export_survey(const struct state *state, const s
     bool has_lost_table = false;
     uint32_t live = 0, done = 0, behind = 0;
 
+    struct stale_tables stale = export_list_stale(db, database, elapsed_ms);
+    survey.has_stale_changes = !stale_tables_equal(&stale, &database->stale_in_round);
+    survey.has_new_set |= !stale_tables_equal(&database->stale_in_round, &database->stale_in_set);
+    record_close(stale_tables_record, &stale);
+
     for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, database, &t);) {
         const struct job *job = t.job;
         const struct table *table = export_current_table(state, database, job);
@@ -98,6 +103,15 @@ struct database_survey database_export_survey(const struct state *state, const s
     return survey;
 }
 
+static void print_stale(const struct stale_tables *stale, bool is_overdue, struct json_writer *json)
+{
+    json_member_array(json, is_overdue ? "overdue" : "incomplete");
+    for (uint32_t i = 0; i < stale->count; i++)
+        if (stale->list[i].is_overdue == is_overdue)
+            json_writer_str(json, stale->list[i].name);
+    json_writer_array_end(json);
+}
+
 void database_export_print_set(const struct state *state, const struct job *database,
                                struct buf *out)
 {
@@ -140,6 +154,8 @@ void database_export_print_set(const struct state *state, const struct job *data
             json_writer_str(&json, table->name);
     }
     json_writer_array_end(&json);
+    print_stale(&database->stale_in_set, false, &json);
+    print_stale(&database->stale_in_set, true, &json);
     json_writer_object_end(&json);
 }
 

@@ -14,6 +14,7 @@ struct database_survey {
     bool is_waiting;              /* for a table to complete the round */
     bool has_new_set;             /* EXPORT_SET is due once the round has ended */
     bool has_changes;             /* since the round began */
+    bool has_stale_changes;       /* other tables are stale than when the round began */
     uint32_t paused;              /* table jobs */
     const struct table *skipped;  /* one that has no table job because of a limit, or NULL */
     const struct job *all_failed; /* if errors have paused all table jobs, one of them */

@@ -20,6 +20,8 @@ enum {
     /* After so many hard failures, which take about three seconds, a database export goes on without
      * the table. */
     TABLE_JOB_FAILURES_MAX = 5,
+    /* The longest interval between the rounds of a database export, if other tables are stale. */
+    STALE_INTERVAL_MS = 30000,
     FAILED_REST_FACTOR_MAX = 20
 };
 
@@ -342,6 +344,17 @@ static uint64_t failing_ms(const void *data, const struct job *job)
     return planner->slots[0].failures > 0 ? view->now_ms - planner->round.failing_since_ms : 0;
 }
 
+static bool is_round_due(const struct job_view *view, const struct job_planner *planner,
+                         const struct database_survey *survey)
+{
+    const uint64_t interval_ms = job_of(view, planner)->limits.batch_seconds * 1000;
+    const uint64_t early_ms = interval_ms - MIN(interval_ms, (uint64_t)STALE_INTERVAL_MS);
+
+    if (survey->has_stale_changes)
+        return view->now_ms + early_ms >= planner->next_round_ms;
+    return survey->has_changes && view->now_ms >= planner->next_round_ms;
+}
+
 /* Repeats three steps: EXPORT_ROUND, EXPORT_SET once the table jobs are done, and a task that writes the set. */
 void export_plan_database(const struct job_view *view, struct job_planner *planner)
 {
@@ -374,7 +387,7 @@ void export_plan_database(const struct job_view *view, struct job_planner *plann
     } else if (has_round && survey.has_new_set) {
         planner->round.is_done = false;
         job_propose(view, planner, COMMAND_EXPORT_SET, (struct command_job_step){0});
-    } else if (!has_round || (survey.has_changes && view->now_ms >= planner->next_round_ms)) {
+    } else if (!has_round || is_round_due(view, planner, &survey)) {
         planner->next_round_ms = view->now_ms + job->limits.batch_seconds * 1000;
         job_propose(view, planner, COMMAND_EXPORT_ROUND, (struct command_job_step){0});
     }

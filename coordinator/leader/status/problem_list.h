@@ -250,6 +250,18 @@ PROBLEM(rebucketing_waiting, WARNING, 0, "",
     "The rebucketing of these tables waits for a transaction. Loads are not held back meanwhile.",
     "It continues at the next checkpoint of a running job. Restart a job that has stopped. An abort discards the transaction's rows, so only if no job will commit it: `tidegate txn abort --db {db} --txn {name}`",
     "monitoring.md#a-rebucketing-waits")
+PROBLEM(writer_overdue, WARNING, 0, "TidegateWriterOverdue",
+    "The writers of these tables have missed the deadlines that they declared, so all tables that they write may be stale. Each has stopped, cannot reach its source, or is behind.",
+    "Check the writer's log, and start it if it has stopped; its source may be retaining data for it. Only if it is gone for good: `tidegate clear-writer {db}.{table}`",
+    "monitoring.md#tidegatewriteroverdue")
+PROBLEM(tables_stopped, WARNING, 0, "TidegateTablesStopped",
+    "Their writers have stopped updating these tables, which are stale or missing until someone acts.",
+    "Correct the cause; the writer's log has the details. Only if the writer is gone for good: `tidegate clear-writer {db}.{name}`",
+    "monitoring.md#tidegatetablesstopped")
+PROBLEM(tables_incomplete, WARNING, 0, "TidegateTablesIncomplete",
+    "Their writers are still loading or changing these tables, which are stale or missing until then.",
+    "Wait, and check that the writer runs. Only if it is gone for good: `tidegate clear-writer {db}.{name}`",
+    "monitoring.md#tidegatetablesincomplete")
 PROBLEM(routine_load_paused, WARNING, 0, "TidegateRoutineLoadPaused",
     "An error has paused these Routine Loads.",
     "`SHOW ROUTINE LOAD FOR {db}.{name}` has the reason. Correct it, then: `RESUME ROUTINE LOAD FOR {db}.{name}`",

@@ -33,6 +33,10 @@ struct object_facts {
     bool is_overloaded;      /* its compaction backlog is at the limit */
     bool is_at_txn_limit;    /* its database admits no further transaction */
     bool is_erasure_overdue; /* `detail` has the cause */
+    bool is_writer_overdue;
+    /* A writer has declared it on the table `name`. `detail` is only for those who may read the rows. */
+    bool is_incomplete;
+    bool is_stopped; /* implies is_incomplete */
     /* Oversized tablets only, which also have a name. */
     uint32_t buckets; /* to recommend */
     char partition[NAME_BYTES];

@@ -40,12 +40,15 @@ struct problem {
     struct node_set participants;
     uint64_t object_count;
     const struct object_facts *objects[OBJECTS_LISTED];
+    const char *details[OBJECTS_LISTED]; /* of the objects; NULL if the user may not see one */
 };
 
 enum verdict { WORKING, PARTIAL, FAILING, UNKNOWN };
 
 struct report {
     const struct status_facts *facts;
+    const struct users *users;
+    const char *user;
     bool is_admin;
     enum verdict loads, reads;
     struct problem problems[PROBLEM_KINDS];
@@ -150,8 +153,14 @@ static void add_object_if(struct report *report, bool condition, enum problem_ki
         return;
     problem->is_present = true;
     node_set_add_all(&problem->participants, participants);
-    if (problem->object_count < OBJECTS_LISTED)
+    if (problem->object_count < OBJECTS_LISTED) {
+        const bool shows_detail =
+            !object->is_incomplete ||
+            users_allow(report->users, report->user, PRIV_SELECT, object->db, object->table);
+
         problem->objects[problem->object_count] = object;
+        problem->details[problem->object_count] = shows_detail ? object->detail : NULL;
+    }
     problem->object_count++;
 }
 
@@ -191,6 +200,10 @@ static void judge_object(struct report *report, const struct object_facts *objec
     add_object_if(report, object->open_s > STATUS_OPEN_S, PROBLEM_transaction_stuck, object, NULL);
     add_object_if(report, object->has_expired, PROBLEM_precommit_expired, object, NULL);
     add_object_if(report, object->blocks_rebucketing, PROBLEM_rebucketing_waiting, object, NULL);
+    add_object_if(report, object->is_writer_overdue, PROBLEM_writer_overdue, object, NULL);
+    add_object_if(report, object->is_incomplete,
+                  object->is_stopped ? PROBLEM_tables_stopped : PROBLEM_tables_incomplete, object,
+                  NULL);
     add_object_if(report, object->is_paused, PROBLEM_routine_load_paused, object, NULL);
     add_object_if(report, object->is_retrying, PROBLEM_routine_load_retrying, object, NULL);
     add_object_if(report, object->is_lossy, PROBLEM_routine_load_losing_values, object, NULL);
@@ -247,6 +260,8 @@ static void judge(struct report *report, const struct status_facts *facts,
                   const struct users *users, const char *user)
 {
     *report = (struct report){.facts = facts,
+                              .users = users,
+                              .user = user,
                               .is_admin = users_allow(users, user, PRIV_ADMIN, "", ""),
                               .loads = UNKNOWN,
                               .reads = UNKNOWN};
@@ -549,8 +564,8 @@ static void print_problem(const struct report *report, enum problem_kind kind,
             json_member_str(out, "name", problem->objects[i]->name);
         if (problem->objects[i]->label != NULL)
             json_member_str(out, "label", problem->objects[i]->label);
-        if (problem->objects[i]->detail != NULL)
-            json_member_str(out, "detail", problem->objects[i]->detail);
+        if (problem->details[i] != NULL)
+            json_member_str(out, "detail", problem->details[i]);
         json_writer_object_end(out);
     }
     json_writer_array_end(out);
@@ -620,15 +635,16 @@ static void append_node(const char *role, const struct node_facts *node, const c
 }
 
 /* Appends " (NAME, label LABEL, DETAIL)", without the parts that the object lacks. */
-static void append_particulars(const struct object_facts *object, struct buf *out)
+static void append_particulars(const struct object_facts *object, const char *detail,
+                               struct buf *out)
 {
-    if (object->name == NULL && object->detail == NULL)
+    if (object->name == NULL && detail == NULL)
         return;
     buf_printf(out, " (%s", object->name != NULL ? object->name : "");
     if (object->label != NULL)
         buf_printf(out, ", label %s", object->label);
-    if (object->detail != NULL)
-        buf_printf(out, "%s%s", object->name != NULL ? ", " : "", object->detail);
+    if (detail != NULL)
+        buf_printf(out, "%s%s", object->name != NULL ? ", " : "", detail);
     buf_append_str(out, ")");
 }
 
@@ -637,7 +653,7 @@ static void append_objects(const struct problem *problem, struct buf *out)
     for (uint64_t i = 0; i < MIN(problem->object_count, OBJECTS_LISTED); i++) {
         buf_printf(out, "%s%s.%s", i > 0 ? ", " : "", problem->objects[i]->db,
                    problem->objects[i]->table);
-        append_particulars(problem->objects[i], out);
+        append_particulars(problem->objects[i], problem->details[i], out);
     }
     if (problem->object_count > OBJECTS_LISTED)
         buf_printf(out, " and %" PRIu64 " more", problem->object_count - OBJECTS_LISTED);

@@ -224,7 +224,8 @@ static void add_object(struct status_source *source, const struct catalog *catal
         facts->objects = tg_must_reallocarray(facts->objects, source->capacity, sizeof object);
     }
     (void)snprintf(object.db, sizeof object.db, "%s", db != NULL ? db->name : "(purged)");
-    (void)snprintf(object.table, sizeof object.table, "%s", table != NULL ? table->name : "*");
+    if (object.table[0] == '\0')
+        (void)snprintf(object.table, sizeof object.table, "%s", table != NULL ? table->name : "*");
     object.is_for_admins |= !table_is_live(table) || db_of_object == SYSTEM_DB_ID;
     object.name = name != NULL ? tg_must_strdup(name) : NULL;
     object.label = object.label != NULL ? tg_must_strdup(object.label) : NULL;
@@ -385,6 +386,36 @@ static char *describe_open(const struct status_source *source, const struct txn 
     (void)snprintf(out, DETAIL_BYTES, "%s, expires in %" PRIu64 " h %" PRIu64 " min",
                    is_precommitted ? "precommitted" : "open", minutes / 60, minutes % 60);
     return out;
+}
+
+static void collect_freshness(struct status_source *source, const struct catalog *catalog,
+                              uint64_t elapsed_ms)
+{
+    for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
+        const struct freshness *freshness = &table->freshness;
+        char detail[DETAIL_BYTES];
+
+        if (!table_is_live(table))
+            continue;
+        if (freshness_is_overdue(freshness, elapsed_ms)) {
+            const uint64_t minutes = seconds_since(freshness->due_ms, elapsed_ms) / 60;
+
+            (void)snprintf(detail, sizeof detail, "due %" PRIu64 " h %" PRIu64 " min ago",
+                           minutes / 60, minutes % 60);
+            add_object(source, catalog, table->db, table, NULL,
+                       (struct object_facts){.is_writer_overdue = true, .detail = detail});
+        }
+        for (uint32_t i = 0; i < freshness->incomplete.count; i++) {
+            struct incomplete_table *entry = &freshness->incomplete.list[i];
+            struct object_facts object = {.is_incomplete = true,
+                                          .is_stopped = entry->is_stopped,
+                                          .detail =
+                                              entry->reason[0] != '\0' ? entry->reason : NULL};
+
+            memcpy(object.table, entry->name, sizeof object.table);
+            add_object(source, catalog, table->db, table, table->name, object);
+        }
+    }
 }
 
 static void collect_rebucketings(struct status_source *source, const struct state *state,
@@ -563,6 +594,7 @@ const struct status_facts *status_source_facts(struct status_source *source)
         state, state_bytes(state), context->options.state_memory_max, (uint64_t[LIMIT_KINDS]){0});
     collect_tables(source, state, &sets, now_ms);
     collect_erasures(source, state, consensus->ops->elapsed_ms(consensus), now_ms);
+    collect_freshness(source, &state->catalog, consensus->ops->elapsed_ms(consensus));
     collect_repairs(source, state);
     collect_replaceable(source, state, now_ms);
     collect_txns(source, state, consensus->ops->elapsed_ms(consensus));

@@ -3,8 +3,7 @@
  * the earlier steps would leave, before the first takes effect.
  *
  * Only names change. Running reads, holds and history refer to a table by its id and follow it, while
- * grants refer to names and stay. For loads and jobs, see names.h. A replacement takes the property
- * "export" of the table that it replaces, so that a rebuild neither exposes nor hides that table. */
+ * grants refer to names and stay. For loads and jobs, see names.h. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -113,6 +112,17 @@ static int check_step(const struct state *state, const struct table_changes *cha
     return 0;
 }
 
+/* Gives a replacement what belongs to the name that it takes. With the property "export", a rebuild
+ * neither exposes nor hides a table. A writer renews its declaration under the same name. */
+static void take_over(struct table *replacement, struct table *replaced)
+{
+    const struct freshness freshness = replacement->freshness;
+
+    replacement->is_unexported = replaced->is_unexported;
+    replacement->freshness = replaced->freshness;
+    replaced->freshness = freshness;
+}
+
 static void apply_step(struct state *state, const struct table_change *step, uint64_t time_us,
                        uint32_t recycle_s)
 {
@@ -140,7 +150,7 @@ static void apply_step(struct state *state, const struct table_change *step, uin
     }
     TG_CHECK(table != NULL && (other == NULL) == (step->action == TABLE_RENAME));
     if (other != NULL)
-        other->is_unexported = table->is_unexported;
+        take_over(other, table);
     if (step->action == TABLE_REPLACE)
         recycle_table(state, table, time_us, recycle_s);
     else

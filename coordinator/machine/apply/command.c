@@ -316,6 +316,7 @@ bool command_changes_past_reads(const struct command *command)
     case COMMAND_BACKUP_HOLD:
     case COMMAND_BACKUP_RENEW:
     case COMMAND_LOAD_JOB_ADVANCE:
+    case COMMAND_FRESHNESS_DECLARE:
     case COMMAND_EXPORT_ADVANCE:
     case COMMAND_EXPORT_ROUND:
     case COMMAND_EXPORT_SET:

@@ -217,6 +217,16 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(INLINE(request_key), key)       \
     F(RECORD(user_change), change)
 
+/* FRESHNESS_DECLARE replaces either part of a table's declaration, or both; see freshness.h. */
+#define COMMAND_FRESHNESS_FIELDS(F)                                                         \
+    F(UINT(table_id), table)                                                                \
+    F(BOOL, conditional)                                                                    \
+    F(UINT(version_t), if_version) /* if conditional, must be the last committed version */ \
+    F(BOOL, has_deadline)                                                                   \
+    F(UINT(uint32_t), within_s) /* 0 removes the deadline */                                \
+    F(BOOL, has_incomplete)                                                                 \
+    F(RECORD(incomplete_tables), incomplete)
+
 /* ---- Retention (see coordinator/machine/state/table_retention.h) ---- */
 
 /* Sets or drops a savepoint or a hold. HOLD_EXPIRE is refused if the hold has been renewed. */
@@ -647,6 +657,8 @@ RECORD_DECLARE(precommit_copy, PRECOMMIT_COPY_FIELDS);
         X(HOLD_SET, 82, keep, apply_hold_set, 1)                                                   \
         X(HOLD_DROP, 83, keep, apply_hold_drop, 1, STATEMENT(keep), FREES_SPACE)                   \
         X(HOLD_EXPIRE, 84, keep, apply_hold_expire, 1, FREES_SPACE)                                \
+    BODY(freshness, COMMAND_FRESHNESS_FIELDS, )                                                    \
+        X(FRESHNESS_DECLARE, 37, freshness, apply_freshness_declare, 4)                            \
     BODY(restore, COMMAND_RESTORE_FIELDS, )                                                        \
         X(RESTORE, 110, restore, apply_restore, 1, STATEMENT(restore))                             \
     BODY(clean_begin, COMMAND_CLEAN_BEGIN_FIELDS, )                                                \

@@ -123,6 +123,48 @@ int export_check_unexported(const struct state *state, const struct table *table
     return 0;
 }
 
+static void add_stale(struct stale_tables *stale, const char *name, bool is_overdue)
+{
+    struct stale_table *added = &stale->list[stale->count++];
+
+    snprintf(added->name, sizeof added->name, "%s", name);
+    added->is_overdue = is_overdue;
+}
+
+struct stale_tables export_list_stale(const struct database *db, const struct job *database,
+                                      uint64_t elapsed_ms)
+{
+    struct stale_tables stale = {0};
+    size_t count = 0;
+
+    for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
+        count +=
+            table->freshness.incomplete.count + freshness_is_overdue(&table->freshness, elapsed_ms);
+    if (count == 0)
+        return stale;
+    stale.list = tg_must_calloc(count <= STALE_TABLES_MAX ? count : 1, sizeof *stale.list);
+    if (count > STALE_TABLES_MAX) {
+        add_stale(&stale, ANY_TABLE, false);
+        return stale;
+    }
+    for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
+        /* The writer of a table that is left out may also write others. */
+        if (freshness_is_overdue(&table->freshness, elapsed_ms))
+            add_stale(&stale, table->name, true);
+        for (uint32_t i = 0; i < table->freshness.incomplete.count; i++) {
+            const char *name = table->freshness.incomplete.list[i].name;
+            const struct table *named = catalog_table(db, name);
+            const bool is_left_out =
+                named != NULL ? export_omits(database, named) : job_excludes(database, name);
+
+            if (!is_left_out)
+                add_stale(&stale, name, false);
+        }
+    }
+    stale_tables_sort(&stale);
+    return stale;
+}
+
 const struct table *export_current_table(const struct state *state, const struct job *definition,
                                          const struct job *job)
 {

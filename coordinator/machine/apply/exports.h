@@ -39,6 +39,10 @@ bool export_omits(const struct job *database, const struct table *table);
 /* TG_REFUSED if the table cannot get "export" = "false", because it already has a table job. */
 int export_check_unexported(const struct state *state, const struct table *table,
                             struct tg_errmsg *msg);
+/* Lists the tables of `db` that are overdue at elapsed_ms, and the incomplete ones that the export does not
+ * leave out. The list is sorted, and has only ANY_TABLE if they are too many. The caller closes it. */
+struct stale_tables export_list_stale(const struct database *db, const struct job *database,
+                                      uint64_t elapsed_ms);
 /* The table of an export, or NULL if the table is dropped or excluded. `definition` is the result of
  * jobs_definition() for the job. */
 const struct table *export_current_table(const struct state *state, const struct job *definition,

@@ -322,8 +322,11 @@ int apply_load_job_alter(struct state *state, const struct command_job *command,
     if (!command->job.lake.keep_dropped_partitions &&
         check_stops_keeping(state, job, &result->msg) != 0)
         return TG_REFUSED;
-    record_close(job_record, job);
-    record_copy(job_record, &command->job, job);
+    struct job old = *job, altered = command->job;
+    altered.stale_in_round = old.stale_in_round;
+    altered.stale_in_set = old.stale_in_set;
+    record_copy(job_record, &altered, job);
+    record_close(job_record, &old);
     job->generation++;
     for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
         /* A drop can have added the table job before a restored export got its own location. */
@@ -658,6 +661,8 @@ int apply_export_round(struct state *state, const struct command_job_step *comma
         return 0; /* the leader repeats the command */
     job = jobs_find(&state->jobs, command->batch.job);
     job->lake.round.time_us = state_take_time(state);
+    record_close(stale_tables_record, &job->stale_in_round);
+    job->stale_in_round = export_list_stale(db, job, state->elapsed_ms);
     for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
         const struct table *table = export_current_table(state, job, t.job);
         struct export_point *point = &t.job->lake.round;
@@ -690,6 +695,8 @@ int apply_export_set(struct state *state, const struct command_job_step *command
     if (job == NULL || !job->lake.is_database || job->lake.round.time_us == 0)
         return fail_stale(&result->msg);
     job->lake.set = job->lake.round;
+    record_close(stale_tables_record, &job->stale_in_set);
+    record_copy(stale_tables_record, &job->stale_in_round, &job->stale_in_set);
     for (struct table_jobs t = {0}; jobs_next_table(&state->jobs, job, &t);) {
         t.job->lake.set = export_next_set(t.job);
         if (!state_has(state, FEATURE_EXPORT_WITHDRAWAL) && t.job->lake.round.time_us == 0 &&

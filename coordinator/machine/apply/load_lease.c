@@ -107,6 +107,7 @@ void load_leases_end_after(struct state *state, const struct command *command, b
     case COMMAND_CLEAN_BEGIN:
     case COMMAND_CLEAN_END:
     case COMMAND_CLUSTERING_MARK:
+    case COMMAND_FRESHNESS_DECLARE:
     case COMMAND_EXPORT_ADVANCE:
     case COMMAND_EXPORT_ROUND:
     case COMMAND_EXPORT_SET:

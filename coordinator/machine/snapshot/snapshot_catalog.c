@@ -256,7 +256,8 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(UINT(uint64_t)), deleting_job)                                                    \
     F(ADDED(UINT(version_t)), others_deleted)                                                 \
     F(ADDED(RECORD(kept_partitions)), kept)                                                   \
-    F(ADDED(BOOL), is_unexported)
+    F(ADDED(BOOL), is_unexported)                                                             \
+    F(ADDED(RECORD(freshness)), freshness)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)                                         \

@@ -307,6 +307,7 @@ void table_strip(struct table *table)
 {
     partition_map_close(&table->partitions);
     record_close(kept_partitions_record, &table->kept);
+    record_close(freshness_record, &table->freshness);
     free(table->recycled_partitions);
     free(table->past_recycled);
     free(table->truncations);
@@ -492,6 +493,7 @@ uint64_t catalog_bytes(const struct catalog *catalog)
         bytes += views_bytes(db) + db->expired_precommits.count * sizeof(struct expired_precommit);
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
         bytes += sizeof *table + table->definition_bytes + kept_bytes(&table->kept) +
+                 table->freshness.incomplete.count * sizeof(struct incomplete_table) +
                  table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times) +
                  table_retention_bytes(&table->retention) + partitions_bytes(&table->partitions) +
                  table->auto_range_count * sizeof *table->auto_ranges +

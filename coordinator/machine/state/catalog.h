@@ -10,6 +10,7 @@
 #include "common/base/hash.h"
 #include "common/catalog/auto_values.h"
 #include "common/catalog/dynamic_partition.h"
+#include "common/catalog/freshness.h"
 #include "common/catalog/schema.h"
 #include "common/proto/msg_archive.h"
 #include "common/proto/msg_clone.h"
@@ -214,6 +215,7 @@ struct table {
     struct past_recycled *past_recycled; /* oldest first; owned */
     struct partition_map partitions;     /* includes dropped ones that a stored version has */
     struct kept_partitions kept;
+    struct freshness freshness;
     struct dynamic_properties dynamic;
     uint64_t dynamic_seq; /* incremented when `dynamic` changes */
     uint64_t created_us;

@@ -128,6 +128,7 @@ static int build_alter(const struct op_call *call, const struct database *db, st
         if (err != 0)
             return err;
         record_copy(job_record, old, job);
+        job_clear_stale(job);
         return call->stmt.job.lake.location != NULL ? relocate(job, &call->stmt.job, msg) : 0;
     }
     if (old == NULL || !op_selects_job(call, old, PRIV_LOAD))
@@ -389,6 +390,7 @@ static void detach_export(struct job *job)
 {
     job->lake.progress = (struct export_progress){0};
     job->lake.round = job->lake.set = (struct export_point){0};
+    job_clear_stale(job);
     job->targets[0].table = 0;
     properties_remove(&job->targets[0].headers, "skip_to_version");
     job->outdated = true;

@@ -166,6 +166,9 @@ static void expect_problems_of_objects(void)
     CASE((o->export_rewrites = true, o->export_late_s = 61), FINE " export_rewriting");
     CASE(o->has_failed = true, FINE " load_job_failed");
     CASE(o->is_erasure_overdue = true, FINE " erasure_overdue");
+    CASE(o->is_writer_overdue = true, FINE " writer_overdue");
+    CASE(o->is_incomplete = true, FINE " tables_incomplete");
+    CASE(o->is_incomplete = o->is_stopped = true, FINE " tables_stopped");
 }
 
 static void test_every_problem_is_reported(void **state)
