@@ -10,6 +10,7 @@
 #include "client/mirror/identity_watch.h"
 #include "client/mirror/mirror.h"
 #include "client/mirror/selection.h"
+#include "client/mirror/session_watch.h"
 #include "client/mirror/stop.h"
 #include "common/base/checksum.h"
 #include "common/base/crash.h"
@@ -25,6 +26,7 @@ struct command {
     struct cli_connect connect;
     struct client *client, *reader;
     struct identity_watch *identity_watch; /* outlasts the attempts */
+    struct session_watch *session_watch;   /* likewise */
     struct stop_refusals refusals;
     const char *retry;
     char *url;
@@ -320,6 +322,8 @@ static int attempt(struct command *command, struct mirror *m)
         return tg_fail(&m->msg, TG_INVALID, "--verify compares all mirrored tables; omit --tables");
     const bool is_first = m->source_id[0] == '\0' && !command->has_started;
     m->accepted_tables = tg_must_strdup(saved != NULL && !is_first ? saved : "");
+    if (err == 0 && command->session_watch == NULL)
+        err = session_watch_open(m->url, &command->session_watch, &m->msg);
     if (err != 0 || (err = choose_settings(command, m)) != 0 ||
         (err = source_open(&m->catalog, m->url, false, m->settings, &m->msg)) != 0 ||
         (err = take_lock(command, m)) != 0 || (err = check_slot_is_ours(command, m)) != 0)
@@ -439,6 +443,7 @@ static int connect_and_run(struct command *command)
                  ? run(command)
                  : cli_failed(&msg);
     identity_watch_close(command->identity_watch);
+    session_watch_close(command->session_watch);
     client_close(command->client);
     client_close(command->reader);
     return rc;

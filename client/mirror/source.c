@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/mirror/session.h"
 #include "common/base/check.h"
 
 const char *const source_setting_names[] = {"slot",    "tables", "column_rules", "as_text",
@@ -22,8 +23,7 @@ static const char SESSION[] =
     "  ('standard_conforming_strings', 'on'), ('client_min_messages', 'error'), ('jit', 'off'), "
     "  ('default_transaction_read_only', 'off'), ('max_parallel_workers_per_gather', '0'), "
     "  ('default_transaction_isolation', 'read committed'), ('statement_timeout', '0'), "
-    "  ('lock_timeout', '0'), ('transaction_timeout', '0'), ('idle_session_timeout', '0'), "
-    "  ('idle_in_transaction_session_timeout', '0'), ('wal_sender_timeout', '0'), "
+    "  ('lock_timeout', '0'), ('transaction_timeout', '0'), "
     "  ('tcp_keepalives_idle', '30'), ('tcp_keepalives_interval', '10'), "
     "  ('tcp_keepalives_count', '3') "
     ") AS wanted (name, value) USING (name) ";
@@ -289,6 +289,12 @@ static const char SERVER_COMMANDS[] =
     "      (SELECT FROM pg_publication WHERE pubname = current_setting('tidegate.slot')) "
     "    THEN format('GRANT CREATE ON DATABASE %I TO %I;', current_database(), user) END) ";
 
+bool source_gave_way(const struct source *source)
+{
+    return source->session != NULL && session_waiter(source->session) != 0;
+}
+
+/* Describes the last error. Needs the session's lock, as take_result() does. */
 static int fail(struct source *source)
 {
     const char *state = PQresultErrorField(source->result, PG_DIAG_SQLSTATE);
@@ -298,6 +304,10 @@ static int fail(struct source *source)
     const bool may_pass =
         state == NULL || state[0] == '5' || PQstatus(source->conn) != CONNECTION_OK;
 
+    if (source_gave_way(source))
+        return tg_fail(source->msg, TG_UNREACHABLE,
+                       "gave way to a waiting statement of PostgreSQL's process %d",
+                       session_waiter(source->session));
     if (text == NULL || text[0] == '\0')
         text = "the server ended the stream";
     if (state != NULL && (strcmp(state, "22021") == 0 || strcmp(state, "22P05") == 0))
@@ -312,6 +322,7 @@ static int take_result(struct source *source, PGresult *result)
 
     PQclear(source->result);
     source->result = result;
+    session_set_status(source->session, status);
     return status == PGRES_FATAL_ERROR || status == PGRES_BAD_RESPONSE ? fail(source) : 0;
 }
 
@@ -323,8 +334,50 @@ int source_query(struct source *source, const char *format, ...)
     va_start(args, format);
     TG_CHECK_MEMORY(vasprintf(&text, format, args) >= 0);
     va_end(args);
+    session_lock(source->session);
     const int err = take_result(source, PQexec(source->conn, text));
+    session_unlock(source->session);
     free(text);
+    return err;
+}
+
+/* Doubling the quote suffices, since SESSION chooses UTF-8 and standard strings. */
+static void append_quoted(struct buf *out, const char *text, uint8_t quote)
+{
+    buf_append_u8(out, quote);
+    for (const uint8_t *at = (const uint8_t *)text; *at != '\0'; at++) {
+        if (*at == quote)
+            buf_append_u8(out, quote);
+        buf_append_u8(out, *at);
+    }
+    buf_append_u8(out, quote);
+    TG_CHECK_MEMORY(buf_cstr(out) != NULL);
+}
+
+void source_append_name(struct buf *out, const char *name)
+{
+    append_quoted(out, name, '"');
+}
+
+void source_append_literal(struct buf *out, const char *text)
+{
+    append_quoted(out, text, '\'');
+}
+
+/* Lists and configures the session. Each timeout covers one way in which the server waits for us;
+ * tcp_user_timeout is for a result that nobody reads, and has no equivalent on a Unix socket. */
+static int start_session(struct source *source)
+{
+    source->session = session_open(source->conn);
+    const int err = source_query(
+        source,
+        "%s; SELECT set_config(name, '%u', false) FROM unnest(ARRAY['idle_session_timeout', "
+        "  'idle_in_transaction_session_timeout', 'wal_sender_timeout', 'tcp_user_timeout']) name; "
+        "SET LOCAL ROLE NONE; "
+        "SELECT " SQL_SESSION_ID " FROM pg_stat_get_activity(pg_backend_pid())",
+        SESSION, session_timeout_ms());
+
+    session_set_id(source->session, source_text(source, 0));
     return err;
 }
 
@@ -363,7 +416,7 @@ int source_open(struct source *source, const char *url, bool replicates,
         return tg_fail(
             msg, TG_UNREACHABLE,
             "the source is a standby; name the primary in the URL, and omit target_session_attrs");
-    int err = source_query(source, "%s", SESSION);
+    int err = start_session(source);
     for (int i = 0; err == 0 && i < SETTING_COUNT; i++)
         if (settings[i] != NULL)
             err = source_set(source, source_setting_names[i], settings[i]);
@@ -372,16 +425,17 @@ int source_open(struct source *source, const char *url, bool replicates,
 
 int source_set(struct source *source, const char *name, const char *value)
 {
-    char *literal = PQescapeLiteral(source->conn, value, strlen(value));
-    const int err = literal != NULL ? source_query(source, "SET tidegate.%s = %s", name, literal)
-                                    : fail(source);
+    struct buf literal = BUF_INIT;
 
-    PQfreemem(literal);
+    source_append_literal(&literal, value);
+    const int err = source_query(source, "SET tidegate.%s = %s", name, literal.data);
+    buf_close(&literal);
     return err;
 }
 
 void source_close(struct source *source)
 {
+    session_close(source->session);
     PQfreemem(source->data);
     PQclear(source->result);
     PQfinish(source->conn);
@@ -539,12 +593,14 @@ int source_copy_start(struct source *source, const struct definition *d)
     struct buf list = BUF_INIT;
 
     for (const struct source_column *c = d->columns; c < d->columns + d->count; c++) {
-        char *name = PQescapeIdentifier(source->conn, c->name, strlen(c->name));
+        const bool is_binary = c->type.kind == TYPE_VARBINARY;
 
-        TG_CHECK_MEMORY(name != NULL);
-        buf_printf(&list, c->type.kind == TYPE_VARBINARY ? ",'0x' || encode(%s, 'hex')" : ",%s",
-                   c->is_nulled ? "NULL" : name);
-        PQfreemem(name);
+        buf_append_str(&list, is_binary ? ",'0x' || encode(" : ",");
+        if (c->is_nulled)
+            buf_append_str(&list, "NULL");
+        else
+            source_append_name(&list, c->name);
+        buf_append_str(&list, is_binary ? ", 'hex')" : "");
     }
     TG_CHECK_MEMORY(buf_cstr(&list) != NULL);
     const int err = source_query(source, "COPY (SELECT %s FROM %s %s) TO STDOUT", list.data + 1,
@@ -574,12 +630,14 @@ static int next_data(struct source *source, bool is_async, struct slice *data)
 {
     PQfreemem(source->data);
     source->data = NULL;
+    session_lock(source->session);
     const int len = PQgetCopyData(source->conn, &source->data, is_async);
+    int err = len >= 0 ? 0 : take_result(source, PQgetResult(source->conn));
+    if (len < -1 || (len == -1 && is_async)) /* a stream has no regular end */
+        err = fail(source);
+    session_unlock(source->session);
     *data = slice_of(source->data, len > 0 ? (size_t)len : 0);
-    if (len >= 0)
-        return 0;
-    const int err = take_result(source, PQgetResult(source->conn));
-    return len == -1 && !is_async ? err : fail(source);
+    return err;
 }
 
 int source_copy_next(struct source *source, struct slice *line, struct pg_tuple *row,
@@ -605,36 +663,47 @@ int source_copy_next(struct source *source, struct slice *line, struct pg_tuple 
 
 /* ---- The stream ---- */
 
+/* While a large batch is applied, nobody reads the stream. Its keepalives satisfy wal_sender_timeout,
+ * but not tcp_user_timeout. */
+int source_start_stream(struct source *source, uint64_t from)
+{
+    const int err =
+        source_query(source, "SET tcp_user_timeout = 0; SELECT current_setting('tidegate.slot')");
+
+    if (err != 0)
+        return err;
+    return source_query(source,
+                        "START_REPLICATION SLOT \"%s\" LOGICAL " LSN_FORMAT
+                        " (proto_version '1', publication_names '%s')",
+                        source_text(source, 0), LSN_PARTS(from), source_text(source, 0));
+}
+
 int source_receive(struct source *source, struct slice *message)
 {
-    struct pollfd socket = {.fd = PQsocket(source->conn), .events = POLLIN};
-    const int err = next_data(source, true, message);
+    int err = next_data(source, true, message);
 
     if (err != 0 || message->len > 0)
         return err;
+    session_lock(source->session);
+    struct pollfd socket = {.fd = PQsocket(source->conn), .events = POLLIN};
+    session_unlock(source->session);
     /* The server sends each message by itself. Waking up for each would slow down both sides. */
     if (poll(&socket, 1, 0) == 0) {
         usleep(2000);
         poll(&socket, 1, 20);
     }
-    return PQconsumeInput(source->conn) ? 0 : fail(source);
+    session_lock(source->session);
+    err = PQconsumeInput(source->conn) ? 0 : fail(source);
+    session_unlock(source->session);
+    return err;
 }
 
 int source_confirm(struct source *source, uint64_t lsn)
 {
-    struct buf status = BUF_INIT;
-
-    buf_append_u8(&status, 'r');
-    for (int i = 0; i < 3; i++) /* written, flushed, applied */
-        buf_append_u64be(&status, lsn);
-    buf_append_u64be(&status, 0); /* time */
-    buf_append_u8(&status, 1);
-    TG_CHECK_MEMORY(status.err == 0);
-    const bool is_sent =
-        PQputCopyData(source->conn, (const char *)status.data, (int)status.len) == 1 &&
-        PQflush(source->conn) == 0;
-    buf_close(&status);
-    return is_sent ? 0 : fail(source);
+    session_lock(source->session);
+    const int err = session_confirm(source->session, lsn) ? 0 : fail(source);
+    session_unlock(source->session);
+    return err;
 }
 
 int source_await_slot(struct source *source)

@@ -88,7 +88,8 @@ extern const char *const source_setting_names[SETTING_COUNT];
     "  nullif(current_setting('tidegate.column_rules'), '')::jsonb) AS " SQL_RULE_FIELDS
 
 struct source {
-    PGconn *conn;
+    PGconn *conn; /* shared with the thread that sends keepalives; see session.h */
+    struct session *session;
     PGresult *result; /* of the last query */
     char *data;       /* the last row or message of a COPY */
     bool is_utf8;     /* the database's encoding */
@@ -99,6 +100,12 @@ struct source {
 int source_open(struct source *source, const char *url, bool replicates,
                 char *const settings[SETTING_COUNT], struct tg_errmsg *msg);
 void source_close(struct source *source);
+/* Whether the session was ended because another program's statement waited for it. Calls then fail
+ * with TG_UNREACHABLE and a message that names that statement's process. */
+bool source_gave_way(const struct source *source);
+/* These append a quoted identifier or string, and leave a NUL after it. */
+void source_append_name(struct buf *out, const char *name);
+void source_append_literal(struct buf *out, const char *text);
 /* Sets tidegate.NAME for the session. */
 int source_set(struct source *source, const char *name, const char *value);
 int source_query(struct source *source, const char *format, ...)
@@ -144,6 +151,8 @@ int source_copy_start(struct source *source, const struct definition *definition
 int source_copy_next(struct source *source, struct slice *line, struct pg_tuple *row,
                      struct buf *scratch);
 
+/* Starts the slot's stream on a connection that replicates. It omits the commits before `from`. */
+int source_start_stream(struct source *source, uint64_t from);
 /* Returns a message of the stream, which is valid until the next call, or waits briefly and returns
  * an empty one. */
 int source_receive(struct source *source, struct slice *message);

@@ -269,10 +269,7 @@ static int start_replication(struct mirror *m, uint64_t from, uint64_t *confirme
 
     if (err != 0 || (err = source_await_slot(&m->catalog)) != 0)
         return err;
-    err = source_query(&m->stream,
-                       "START_REPLICATION SLOT \"%s\" LOGICAL " LSN_FORMAT
-                       " (proto_version '1', publication_names '%s')",
-                       slot, LSN_PARTS(from), slot);
+    err = source_start_stream(&m->stream, from);
     if (err == 0)
         err = source_query(
             &m->catalog,

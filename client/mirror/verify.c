@@ -113,6 +113,9 @@ int verify_tables(struct mirror *m)
         definition_free(d);
     }
     fflush(stdout);
+    if (err != 0 && source_gave_way(&m->snapshot))
+        return tg_wrap(&m->msg, TG_INVALID,
+                       "could not compare all tables; run --verify again after the migration");
     if (err != 0)
         return err;
     err = stop_report(m);

@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A session is ended by the server, with pg_terminate_backend(). Canceling its statement would not
+ * release a transaction's locks, and a closed socket goes unnoticed while the server waits or sorts. */
+#include "client/mirror/session_watch.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <unistd.h>
+
+#include "client/mirror/session.h"
+#include "client/mirror/source.h"
+#include "common/base/check.h"
+#include "common/base/log.h"
+
+enum { TOLERATED_MS = 1200, CHECK_MS = 250, RECONNECT_MS = 1000, SLEEP_MS = 10 };
+
+struct session_watch {
+    const char *url;
+    struct source source;
+    struct tg_errmsg msg;
+    atomic_bool is_closing;
+    pthread_t thread;
+};
+
+/* Only the role that has logged in may see and end its sessions, so a default role is given up. */
+static int connect_watch(struct session_watch *watch)
+{
+    char *const settings[SETTING_COUNT] = {0};
+    const int err = source_open(&watch->source, watch->url, false, settings, &watch->msg);
+
+    return err != 0 ? err : source_query(&watch->source, "SET ROLE NONE");
+}
+
+/* The result has the id of each session that blocks another program, and the process that has waited
+ * longest for it. Mirrors wait for each other's advisory locks on purpose. */
+static int find_blocking(struct source *source)
+{
+    struct buf ids = BUF_INIT;
+
+    sessions_print_ids(&ids);
+    TG_CHECK_MEMORY(buf_cstr(&ids) != NULL);
+    const int err = source_query(
+        source,
+        "WITH own AS (SELECT pid, " SQL_SESSION_ID " AS id FROM pg_stat_get_activity(NULL) "
+        "  WHERE " SQL_SESSION_ID " = ANY (string_to_array('%s', ','))), "
+        "waiter AS MATERIALIZED (SELECT pid, waitstart, pg_blocking_pids(pid) AS blockers "
+        "  FROM pg_locks WHERE waitstart < now() - interval '%d ms' AND locktype <> 'advisory' "
+        "    AND pid NOT IN (SELECT pid FROM own)) "
+        "SELECT DISTINCT ON (id) id, waiter.pid FROM waiter JOIN own ON own.pid = ANY (blockers) "
+        "ORDER BY id, waitstart",
+        ids.data, TOLERATED_MS);
+    buf_close(&ids);
+    return err;
+}
+
+/* Ends the sessions that block another program. One that then hangs while it sends its last error
+ * still has its locks, and is ended by the next call. */
+static int give_way(struct source *source)
+{
+    struct buf ids = BUF_INIT;
+    int err = find_blocking(source);
+
+    for (int i = 0; err == 0 && i < PQntuples(source->result); i++) {
+        const char *id = PQgetvalue(source->result, i, 0);
+        const int waiter = (int)strtol(PQgetvalue(source->result, i, 1), NULL, 10);
+
+        if (sessions_set_waiter(id, waiter))
+            log_info("mirror", "giving way to a statement of PostgreSQL's process %d", waiter);
+        buf_printf(&ids, "%s%s", i > 0 ? "," : "", id);
+    }
+    TG_CHECK_MEMORY(buf_cstr(&ids) != NULL);
+    if (ids.len > 0)
+        err = source_query(source,
+                           "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
+                           "WHERE " SQL_SESSION_ID " = ANY ('{%s}')",
+                           ids.data);
+    buf_close(&ids);
+    return err;
+}
+
+/* Returns false, and early, if the watch is closing. */
+static bool pause_watch(struct session_watch *watch, int ms)
+{
+    for (; ms > 0 && !atomic_load(&watch->is_closing); ms -= SLEEP_MS)
+        usleep(1000 * SLEEP_MS);
+    return ms <= 0;
+}
+
+/* Sessions that cannot be watched are not kept alive. Otherwise a stream that nobody reads would keep
+ * a server from shutting down. */
+static void *run_watch(void *data)
+{
+    struct session_watch *watch = data;
+
+    for (bool has_failed = false; pause_watch(watch, has_failed ? RECONNECT_MS : CHECK_MS);) {
+        int err = has_failed ? connect_watch(watch) : 0;
+
+        if (err == 0 && (err = give_way(&watch->source)) == 0)
+            sessions_keep_alive();
+        if (err != 0 && !has_failed)
+            log_warn("mirror", "could not give way to waiting statements; trying again: %s",
+                     watch->msg.text);
+        if ((has_failed = err != 0))
+            source_close(&watch->source);
+    }
+    return NULL;
+}
+
+int session_watch_open(const char *url, struct session_watch **out, struct tg_errmsg *msg)
+{
+    struct session_watch *watch = tg_must_calloc(1, sizeof *watch);
+
+    watch->url = url;
+    const int err = connect_watch(watch);
+    if (err != 0) {
+        *msg = watch->msg;
+        source_close(&watch->source);
+        free(watch);
+        return err;
+    }
+    TG_CHECK_MEMORY(pthread_create(&watch->thread, NULL, run_watch, watch) == 0);
+    *out = watch;
+    return 0;
+}
+
+void session_watch_close(struct session_watch *watch)
+{
+    if (watch == NULL)
+        return;
+    atomic_store(&watch->is_closing, true);
+    pthread_join(watch->thread, NULL);
+    source_close(&watch->source);
+    free(watch);
+}

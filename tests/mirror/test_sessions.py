@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The mirror's sessions give way to the application, and end if the mirror is frozen."""
+
+import contextlib
+import signal
+
+import pytest
+
+import tide
+from lossy_proxy import LossyProxy
+from mirrored import Mirrored
+
+pytestmark = pytest.mark.long
+
+TIMEOUT_S = 6
+TABLES = """CREATE TABLE t (k int PRIMARY KEY);
+    CREATE TABLE keyless AS SELECT 'held row' AS v; ALTER TABLE keyless REPLICA IDENTITY FULL"""
+# More than the buffers of a socket hold.
+FILL = "INSERT INTO keyless SELECT repeat('x', 100000) FROM generate_series(1, 200)"
+SESSIONS = """FROM pg_stat_activity
+    WHERE application_name = 'tidegate-mirror' AND datname = current_database()"""
+
+
+@pytest.fixture
+def m(postgres, node):
+    """The mirror's role is no superuser, and switches to the tables' owner when it logs in."""
+    with contextlib.closing(Mirrored(postgres, node)) as m:
+        owner = f"{m.db}_owner"
+        m.source(
+            f"CREATE ROLE {owner} REPLICATION; ALTER DATABASE {m.db} OWNER TO {owner}",
+            f"CREATE USER {m.db} REPLICATION IN ROLE {owner}; ALTER ROLE {m.db} SET role = {owner}",
+            f"SET ROLE {owner}; {TABLES}",
+        )
+        m.url = postgres.url(m.db, m.db)
+        yield m
+
+
+@pytest.fixture
+def short_timeout(monkeypatch):
+    monkeypatch.setenv("TIDEGATE_TEST_SOURCE_TIMEOUT_MS", str(1000 * TIMEOUT_S))
+
+
+def migrate(m, statement):
+    """Returns the words with which the mirror names the statement. Its limit is below the timeout
+    that would end the mirror's session anyway."""
+    with m.postgres.connect(m.db) as connection:
+        connection.execute("SET lock_timeout = '30s'")
+        connection.execute(statement)
+        process = connection.info.backend_pid
+    return f"gave way to a waiting statement of PostgreSQL's process {process}"
+
+
+def test_copy_restarts_and_verify_fails_for_a_migration(m):
+    proxy = m.use_proxy()
+    m.source(FILL)
+    with proxy.hold(b"held row") as wait_held:
+        child = m.start("--once")
+        wait_held()
+        words = migrate(m, "ALTER TABLE keyless ADD n int")
+    assert child.wait() == 0 and words in m.log()
+    assert not m.sync()
+    with proxy.hold(b"held row") as wait_held:
+        child = m.start("--verify")
+        wait_held()
+        words = migrate(m, "CREATE INDEX CONCURRENTLY ON t (k)")
+    assert child.wait() == 1 and f"again after the migration: {words}" in m.log()
+
+
+def test_only_its_own_queued_request_is_ended(m):
+    """The mirror waits for a lock of a session that looks like its own, and a write waits for both."""
+    m.sync()
+    m.source("CREATE TABLE new (k int PRIMARY KEY)", f"ALTER TABLE new OWNER TO {m.db}_owner")
+    with (
+        m.postgres.connect(m.db, user=m.db, application_name="tidegate-mirror") as other,
+        m.postgres.connect(m.db) as migration,
+    ):
+        other.execute("BEGIN; LOCK new IN SHARE MODE")
+        m.start()
+
+        waits = f"SELECT 1 {SESSIONS} AND wait_event = 'relation'"
+        tide.wait_until("the mirror waits", lambda: m.source(waits))
+        migration.pgconn.send_query(b"ALTER TABLE new ADD n int")
+        tide.wait_until("it gives way", lambda: "giving way" in m.log())
+        other.execute("COMMIT")
+        while migration.pgconn.get_result():
+            pass
+    m.wait_equal()
+
+
+def test_sessions_of_a_frozen_mirror_end(m, short_timeout):
+    """One mirror is frozen in its stream, and another in a COPY."""
+    m.source(FILL)
+    m.start()
+    m.wait_current()
+    with m.use_proxy().hold(b"held row") as wait_held:
+        m.start("--verify")
+        wait_held()
+        streams = f"SELECT 1 {SESSIONS} AND query ^@ 'START_REPLICATION'"
+        tide.wait_until("the first follows again", lambda: m.source(streams))
+        for child in m.children:
+            child.send_signal(signal.SIGSTOP)
+        tide.wait_until("no session is left", lambda: not m.source(f"SELECT 1 {SESSIONS}"))
+    m.source("INSERT INTO t VALUES (1)")
+    m.children[0].send_signal(signal.SIGCONT)
+    m.wait_equal()
+
+
+def test_sessions_outlast_a_wait_for_tidegate_but_not_a_shutdown(m, short_timeout):
+    with contextlib.closing(LossyProxy(m.cluster.coordinators[0].http)) as proxy:
+        m.start("--url", proxy.address)
+        m.wait_current()
+        m.source("INSERT INTO t VALUES (1)")
+        m.wait_equal()
+        with proxy.hold(b"HTTP/1.1") as wait_held:
+            wait_held()
+            sessions = set(m.source(f"SELECT pid {SESSIONS}"))
+            m.source(FILL, f"SELECT pg_sleep({1.5 * TIMEOUT_S})")
+            assert sessions <= set(m.source(f"SELECT pid {SESSIONS}"))
+            m.postgres.child.send_signal(signal.SIGINT)  # a fast shutdown
+            tide.wait_until("it has ended", lambda: m.postgres.child.poll() is not None)
+            m.postgres.start()
+        m.wait_equal()
