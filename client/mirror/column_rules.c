@@ -6,6 +6,7 @@
  * The invariant: a column that a rule covers stays covered until --as-is names it. The rules are saved
  * with every commit of the mirror, so after a crash they are at least as recent as any stored row.
  * A user may drop or restore the position table, so the comment on the publication has a copy of them.
+ * With an administrator's publication there is none, and the mirror then asks for the columns again.
  *
  * The rules are a JSON array in the session's setting tidegate.column_rules, and each query here
  * computes the next array. SQL_COLUMN_RULES in source.h describes the fields. */
@@ -399,14 +400,13 @@ static int refuse_unresolved(struct mirror *m)
                    m->target.db, flag, flag, strcmp(flag, "as-type") == 0 ? "=TYPE" : "", names);
 }
 
-/* Sets tidegate.copied_rules to the rules that position_stamp() has written, if there are any. */
+/* Sets tidegate.copied_rules to the rules that publication_save_rules() has written, if there are any. */
 static int read_copy(struct mirror *m, bool *has_copy)
 {
     const int err = source_query(
         &m->catalog, "SELECT set_config('tidegate.copied_rules', "
                      "  substring(obj_description(oid, 'pg_publication'), '[[].*'), false) <> '' "
-                     "FROM pg_publication WHERE pubname = current_setting('tidegate.slot') "
-                     "  AND " SQL_STAMP " IS NOT NULL");
+                     "FROM pg_publication WHERE " SQL_IS_OWN_PUBLICATION);
 
     *has_copy = err == 0 && source_bool(&m->catalog, 0);
     return err;

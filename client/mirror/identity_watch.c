@@ -12,26 +12,21 @@
 struct identity_watch {
     const char *url;
     char slot[64];
+    char *publication;
     atomic_bool is_closing;
     pthread_t thread;
 };
 
-/* Locks no table. A virtual column is never published, so it makes the identity FULL invalid. */
 static const char UNIDENTIFIED[] =
-    "SET lock_timeout = '2s'; SELECT prrelid::regclass "
-    "FROM pg_publication p JOIN pg_publication_rel ON prpubid = p.oid "
-    "WHERE pubname = current_setting('tidegate.slot') "
-    "  AND starts_with(obj_description(p.oid, 'pg_publication'), '" OWN_COMMENT "') "
-    "  AND prrelid = ANY (ARRAY(SELECT unnest(ARRAY[oid, pg_partition_root(oid)::oid]) "
-    "    FROM pg_class WHERE relkind = 'r' AND oid >= 16384 AND CASE relreplident WHEN 'f' "
-    "      THEN EXISTS (SELECT FROM pg_attribute WHERE attrelid = oid AND attgenerated = 'v') "
-    "      ELSE NOT EXISTS (SELECT FROM pg_index WHERE indrelid = oid AND indimmediate "
-    "        AND (indisreplident OR relreplident = 'd' AND indisprimary)) END))";
+    "SET lock_timeout = '2s'; SELECT prrelid::regclass FROM pg_publication_rel "
+    "WHERE prpubid = (SELECT oid FROM pg_publication WHERE " SQL_IS_OWN_PUBLICATION ") "
+    "  AND prrelid = ANY (" SQL_UNIDENTIFIED ")";
 
 static void *watch(void *data)
 {
     struct identity_watch *w = data;
-    char *const settings[SETTING_COUNT] = {[SETTING_SLOT] = w->slot};
+    char *const settings[SETTING_COUNT] = {
+        [SETTING_SLOT] = w->slot, [SETTING_PUBLICATION] = w->publication};
     struct source source = {0};
     struct tg_errmsg msg = {0};
 
@@ -51,12 +46,14 @@ static void *watch(void *data)
     return NULL;
 }
 
-struct identity_watch *identity_watch_open(const char *url, const char *slot)
+struct identity_watch *identity_watch_open(const char *url, const char *slot,
+                                           const char *publication)
 {
     struct identity_watch *w = tg_must_calloc(1, sizeof *w);
 
     w->url = url;
     snprintf(w->slot, sizeof w->slot, "%s", slot);
+    w->publication = tg_must_strdup(publication);
     TG_CHECK_MEMORY(pthread_create(&w->thread, NULL, watch, w) == 0);
     return w;
 }
@@ -67,5 +64,6 @@ void identity_watch_close(struct identity_watch *identity_watch)
         return;
     atomic_store(&identity_watch->is_closing, true);
     pthread_join(identity_watch->thread, NULL);
+    free(identity_watch->publication);
     free(identity_watch);
 }

@@ -5,8 +5,10 @@
 #ifndef TG_CLIENT_MIRROR_IDENTITY_WATCH_H
 #define TG_CLIENT_MIRROR_IDENTITY_WATCH_H
 
-/* Checks every second, and logs errors. Borrows `url` and copies `slot`. */
-struct identity_watch *identity_watch_open(const char *url, const char *slot);
+/* Checks every second, and logs errors. Borrows `url` and copies the two settings.
+ * Leaves an administrator's publication alone. */
+struct identity_watch *identity_watch_open(const char *url, const char *slot,
+                                           const char *publication);
 /* Waits for one last check. Accepts NULL. */
 void identity_watch_close(struct identity_watch *identity_watch);
 

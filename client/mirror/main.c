@@ -9,6 +9,7 @@
 #include "client/mirror/failover.h"
 #include "client/mirror/identity_watch.h"
 #include "client/mirror/mirror.h"
+#include "client/mirror/publication.h"
 #include "client/mirror/selection.h"
 #include "client/mirror/session_watch.h"
 #include "client/mirror/stop.h"
@@ -56,14 +57,20 @@ static bool is_slot_name(const char *name, size_t len_max)
     return name[strspn(name, SLOT_LETTERS)] == '\0' && strlen(name) <= len_max;
 }
 
-/* --slot and --tables override what the position table remembers. If that table is dropped while the
+/* The flags override what the position table remembers. If that table is dropped while the
  * mirror runs, the last settings stay, since the defaults would copy what was left out. */
 static int choose_settings(const struct command *command, struct mirror *m)
 {
     const char *db = m->target.db, *named = command->settings[SETTING_SLOT];
     char slot[64];
-    const char *const defaults[SETTING_COUNT] = {
-        slot, "*", "", "", "", [SETTING_TYPES] = NEWEST_TYPES, [SETTING_EXCLUDED] = ""};
+    const char *const defaults[SETTING_COUNT] = {slot,
+                                                 "*",
+                                                 "",
+                                                 "",
+                                                 "",
+                                                 [SETTING_TYPES] = NEWEST_TYPES,
+                                                 [SETTING_EXCLUDED] = "",
+                                                 [SETTING_PUBLICATION] = ""};
 
     if (is_slot_name(db, 54))
         snprintf(slot, sizeof slot, "tidegate_%s", db);
@@ -119,29 +126,38 @@ static int take_lock(const struct command *command, struct mirror *m)
     return err != 0 ? err : tg_fail(&m->msg, TG_CANCELED, "interrupted");
 }
 
-/* Refuses a slot or publication that no mirror of this source has made. Dropping or altering it, or
- * advising that, would break someone else's replication. */
+/* Refuses a slot that is not known to be this mirror's, since dropping or advancing it would break
+ * someone else's replication. Only the position table and the mirror's own publication can tell.
+ * Also refuses another program's publication that has the name and the owner of the mirror's own. */
 static int check_slot_is_ours(const struct command *command, struct mirror *m)
 {
     const char *slot = m->settings[SETTING_SLOT];
     const int err = source_query(
         &m->catalog,
         "SELECT slot_name IS NOT NULL AND database IS DISTINCT FROM current_database(), "
-        "  coalesce(slot_name, pubname) IS NOT NULL AND " SQL_STAMP " IS NULL "
+        "  slot_name IS NOT NULL, " SQL_IS_OWN_PUBLICATION ", "
+        "  pg_has_role(pubowner, 'USAGE') AND current_setting('tidegate.publication') = '' "
         "FROM (SELECT) one LEFT JOIN pg_replication_slots ON slot_name = '%s' "
         "  LEFT JOIN pg_publication ON pubname = '%s'",
         slot, slot);
     /* drop_slot() leaves the slots of other databases alone. */
     const bool is_in_other_database = source_bool(&m->catalog, 0) && !command->drop;
-    const bool is_unknown = m->source_id[0] == '\0' && source_bool(&m->catalog, 1);
+    const bool is_known = m->source_id[0] != '\0' || source_bool(&m->catalog, 2);
 
-    if (err != 0 || !(is_in_other_database || is_unknown))
-        return err;
-    return tg_fail(&m->msg, TG_INVALID,
-                   "slot or publication %s belongs to another database or program; %s", slot,
-                   command->drop ? "check the URL and --slot. If nothing uses the slot any longer, "
-                                   "remove it with pg_drop_replication_slot()"
-                                 : "check the URL, or choose a name with --slot");
+    if (is_in_other_database || (!is_known && source_bool(&m->catalog, 1)))
+        return tg_fail(&m->msg, TG_INVALID,
+                       "slot %s belongs to another database or program, or to a mirror whose "
+                       "table " POSITION_TABLE
+                       " is gone; check the URL, or choose a name with --slot. If nothing uses the "
+                       "slot any longer, remove it with pg_drop_replication_slot(); a new mirror "
+                       "needs --tables and --as-null again",
+                       slot);
+    if (!is_known && source_bool(&m->catalog, 3))
+        return tg_fail(&m->msg, TG_INVALID,
+                       "publication %s belongs to another program; choose a name with --slot, or "
+                       "to use it as it is, add --publication %s",
+                       slot, slot);
+    return err;
 }
 
 static int drop_slot(struct mirror *m)
@@ -161,12 +177,17 @@ static int drop(struct mirror *m)
     const char *slot = m->settings[SETTING_SLOT];
     int err = drop_slot(m);
     const bool existed = PQntuples(m->catalog.result) > 0;
+    struct publication publication;
 
-    if (err != 0 ||
-        (err = source_query(&m->catalog, "DROP PUBLICATION IF EXISTS \"%s\"", slot)) != 0)
+    if (err != 0 || (err = publication_read(&m->catalog, &publication)) != 0 ||
+        (err = publication_drop(&m->catalog)) != 0)
         return err;
-    printf(existed ? "removed the slot and the publication %s\n" : "the source has no slot %s\n",
-           slot);
+    if (existed)
+        printf("removed the slot %s%s\n", publication.is_own ? "and the publication " : "", slot);
+    else
+        printf("the source has no slot %s\n", slot);
+    if (!publication.is_own && publication.version != 0)
+        printf("publication %s stays; its owner can drop it\n", publication.name);
     if (m->position.id == 0 || (err = position_take(m)) != 0)
         return err;
     /* A later source may be a dump of this one, in which only the present names find the columns. */
@@ -211,6 +232,59 @@ static int identify_source(struct mirror *m, bool *is_continued)
     return 0;
 }
 
+/* Refuses a position table that may have returned to an earlier state, until the user has named the
+ * left-out columns again. With an administrator's publication, nothing else remembers them. */
+static int check_rules_are_recent(const struct command *command, struct mirror *m,
+                                  bool is_slot_ahead)
+{
+    const bool was_changed = m->written_version != 0 && m->written_version != m->position.version;
+
+    if (!(was_changed || is_slot_ahead) || (command->once && command->columns.as_null != NULL))
+        return 0;
+    return tg_fail(&m->msg, TG_INVALID,
+                   "table %s." POSITION_TABLE " was restored or changed, or is behind its slot, so "
+                   "it may have forgotten columns that were left out; name them all with "
+                   "--once --as-null LIST, or use --once --as-null '' if there are none",
+                   m->target.db);
+}
+
+/* Clears *is_continued unless the slot can send every change after the position, and the source still
+ * has what the mirror has read. */
+static int check_slot(const struct command *command, struct mirror *m, bool *is_continued)
+{
+    const char *slot = m->settings[SETTING_SLOT];
+    struct source *catalog = &m->catalog;
+    struct publication publication;
+    int err = publication_read(catalog, &publication);
+
+    if (err == 0)
+        err = source_query(catalog,
+                           "SELECT wal_status <> 'lost', confirmed_flush_lsn, "
+                           "  current_setting('max_slot_wal_keep_size') = '-1' "
+                           "FROM (SELECT) one LEFT JOIN pg_replication_slots ON slot_name = '%s'",
+                           slot);
+    if (err != 0)
+        return err;
+    if (source_bool(catalog, 2) && !command->has_started)
+        log_warn(
+            "mirror",
+            "while the mirror is stopped, slot %s retains WAL without limit; set "
+            "max_slot_wal_keep_size in PostgreSQL, beyond which any slot is lost, also a standby's",
+            slot);
+    const uint64_t confirmed = source_parse_lsn(source_text(catalog, 1));
+    const bool is_slot_ahead = m->lsn != 0 && confirmed > m->lsn;
+    if (!publication.is_own && (err = check_rules_are_recent(command, m, is_slot_ahead)) != 0)
+        return err;
+    if (m->publication_version == 0 && strcmp(publication.name, slot) == 0)
+        m->publication_version = publication.version; /* release 0.3 has used this one */
+    *is_continued &= source_bool(catalog, 0) && confirmed != 0 && confirmed <= m->lsn &&
+                     publication.is_usable && publication.version == m->publication_version;
+    if (*is_continued && (err = source_open(&m->stream, m->url, true, m->settings, &m->msg)) == 0)
+        err = stamp_find(&m->stream, &m->stamp, m->stopping, is_continued);
+    source_close(&m->stream);
+    return err;
+}
+
 /* Its commit fences any earlier mirror. */
 static int prepare_slot(struct command *command, struct mirror *m)
 {
@@ -219,51 +293,28 @@ static int prepare_slot(struct command *command, struct mirror *m)
     bool is_continued = false;
     int err = identify_source(m, &is_continued);
 
-    if (err == 0)
-        err = source_query(catalog,
-                           "SELECT wal_status <> 'lost' AND confirmed_flush_lsn <= '" LSN_FORMAT
-                           "', pubname IS NOT NULL, "
-                           "current_setting('max_slot_wal_keep_size') = '-1', " SQL_STAMP
-                           " FROM (SELECT) one "
-                           "LEFT JOIN pg_replication_slots ON slot_name = '%s' LEFT JOIN "
-                           "pg_publication ON pubname = '%s'",
-                           LSN_PARTS(m->lsn), slot, slot);
-    if (err != 0)
+    if (err != 0 || (err = check_slot(command, m, &is_continued)) != 0)
         return err;
-    const char *stamp = source_text(catalog, 3);
-    is_continued &= strtoull(stamp, NULL, 10) >= m->stamp;
-    if (source_bool(catalog, 2) && !command->has_started)
-        log_warn(
-            "mirror",
-            "while the mirror is stopped, slot %s retains WAL without limit; set "
-            "max_slot_wal_keep_size in PostgreSQL, beyond which any slot is lost, also a standby's",
-            slot);
-    const bool is_published = source_bool(catalog, 1);
-    if (!is_continued || !is_published || !source_bool(catalog, 0)) {
+    if (!is_continued) {
         if (command->verify)
             return tg_fail(&m->msg, TG_INVALID,
                            "slot %s is lost; run the mirror to copy the tables again", slot);
         FOR_EACH_TABLE (table, m)
             if (table->state != TABLE_SKIPPED)
-                position_mark(table, TABLE_COPYING,
-                              "the slot was lost, or the source was restored");
-        m->lsn = m->stamp = 0;
+                position_mark(
+                    table, TABLE_COPYING,
+                    "the slot was lost, or the source was restored, or its publication altered");
+        m->lsn = 0;
+        m->stamp = (struct stamp){0};
     }
-    /* The commit comes first, since a new stamp would hide that the source was restored. */
-    const bool has_rules = m->settings[SETTING_COLUMN_RULES][0] != '\0';
-    if ((err = position_commit(m)) != 0 ||
-        (is_published && has_rules && (err = position_stamp(m)) != 0))
+    if ((err = position_commit(m)) != 0 || (err = publication_save_rules(catalog)) != 0)
         return err;
     command->has_started = command->has_written = true;
     command->columns.as_is = NULL; /* saved; by the next attempt its names may mean other columns */
     command->retry = NULL;
     column_rules_log(m);
     if (m->lsn != 0 || (err = drop_slot(m)) != 0 ||
-        (!is_published &&
-         (err = source_query(
-              catalog,
-              "CREATE PUBLICATION \"%s\"; COMMENT ON PUBLICATION \"%s\" IS '" OWN_COMMENT "0'",
-              slot, slot)) != 0) ||
+        (err = publication_prepare(catalog, &m->publication_version)) != 0 ||
         (err = reconcile_tables(m)) != 0)
         return err;
     log_info("mirror", "creating slot %s, once the source's running transactions have ended", slot);
@@ -331,7 +382,8 @@ static int attempt(struct command *command, struct mirror *m)
     if (command->drop)
         return drop(m);
     if (command->identity_watch == NULL)
-        command->identity_watch = identity_watch_open(m->url, m->settings[SETTING_SLOT]);
+        command->identity_watch = identity_watch_open(m->url, m->settings[SETTING_SLOT],
+                                                      m->settings[SETTING_PUBLICATION]);
     if (!command->has_started && (selects_anew || is_first))
         err = selection_check(m);
     if (err != 0 || (err = column_rules_start(m, &command->columns)) != 0 ||
@@ -395,7 +447,7 @@ static int run(struct command *command)
         if (err == TG_INVALID || err == TG_DATA_QUALITY || err == TG_IO ||
             refusals == REFUSALS_MAX || (!command->has_started && failures == FIRST_ATTEMPTS))
             return cli_failed(&msg);
-        if (command->has_started)
+        if (command->has_started || err == TG_BUSY)
             log_warn("mirror", "starting again: %s", msg.text);
         usleep(1000 * MIN((unsigned)RETRY_MS << MIN(failures, 8), RETRY_MS_MAX));
         client_choose_address(command->client);
@@ -486,6 +538,8 @@ int main(int argc, char **argv)
          "with --once: undo those four flags, and copy each column"},
         {"slot", 0, CLI_TEXT, &command.settings[SETTING_SLOT], 0, "NAME",
          "name of the slot and the publication (default tidegate_DB)"},
+        {"publication", 0, CLI_TEXT, &command.settings[SETTING_PUBLICATION], 0, "NAME",
+         "use this publication instead, and never change or drop it"},
         {"export", 0, CLI_TEXT, &command.location, 0, "LOCATION",
          "also export the database to Iceberg, as the job DB.lake"},
         {"property", 0, CLI_LIST, &command.properties, 0, "K=V",
@@ -494,8 +548,8 @@ int main(int argc, char **argv)
         "tidegate mirror [FLAGS] SOURCE DB",
         "Copies a PostgreSQL database into DB, and follows its changes until it is stopped.\n\n"
         "SOURCE is a URL such as postgres://app@db.example.com/shop. Its password comes from\n"
-        "~/.pgpass or PGPASSWORD. DB remembers --tables, --slot and the flags for columns.\n"
-        "Those flags add to the remembered columns, and follow their renames.",
+        "~/.pgpass or PGPASSWORD. DB remembers --tables, --slot, --publication and the flags for\n"
+        "columns. Those flags add to the remembered columns, and follow their renames.",
         flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
 

@@ -15,6 +15,7 @@
 #include "client/cli/progress_bar.h"
 #include "client/mirror/source.h"
 #include "client/mirror/spool.h"
+#include "client/mirror/stamp.h"
 #include "client/mirror/target.h"
 #include "common/base/hash.h"
 #include "common/types/ids.h"
@@ -105,8 +106,10 @@ struct mirror {
     /* A timestamptz becomes a TIMESTAMP, and the tables are in UTC. False for good in a mirror that
      * release 0.3 began, where it becomes a DATETIME. */
     bool keeps_instants;
-    uint64_t stamp;      /* see position_stamp() */
-    uint64_t source_lsn; /* the end of its WAL */
+    struct stamp stamp;           /* see position_stamp() */
+    uint64_t publication_version; /* see publication.h; 0 if release 0.3 has saved the position */
+    uint64_t written_version; /* of the position table, according to the row that was read; or 0 */
+    uint64_t source_lsn;      /* the end of its WAL */
     uint64_t lag_ms, retained_bytes;
 
     unsigned skipped_count; /* after the last look at the catalog */
@@ -164,8 +167,8 @@ int position_read(struct mirror *m);
 int position_take(struct mirror *m);
 /* Lists Tidegate's tables once the last commit is visible. TG_CONFLICT if there is another writer. */
 int position_refresh(struct mirror *m);
-/* Writes a higher stamp to the source, which the next commit saves. Call it before committing what was
- * learned outside the stream: a source that is restored to an earlier time then has too low a stamp.
+/* Writes a stamp to the source, which the next commit saves. Call it between reading outside the stream
+ * and committing the result: a source that is restored to an earlier time then lacks the stamp.
  * Also writes the source's copy of the column rules. */
 int position_stamp(struct mirror *m);
 /* Opens a transaction unless there is one. */

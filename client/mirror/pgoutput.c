@@ -121,6 +121,12 @@ int pgoutput_decode(struct slice bytes, struct pg_message *message)
         message->truncated = cursor_bytes(&in, 4 * count);
         break;
     }
+    case PG_LOGICAL_MESSAGE:
+        cursor_u8(&in); /* whether it is transactional */
+        message->lsn = cursor_u64be(&in);
+        read_name(&in); /* prefix */
+        message->contents = cursor_bytes(&in, cursor_u32be(&in));
+        break;
     case PG_TYPE:
     case PG_ORIGIN:
         return 0;

@@ -16,6 +16,7 @@ enum pg_kind {
     PG_UPDATE = 'U',
     PG_DELETE = 'D',
     PG_TRUNCATE = 'T',
+    PG_LOGICAL_MESSAGE = 'M', /* of pg_logical_emit_message() */
     PG_TYPE = 'Y',
     PG_ORIGIN = 'O'
 };
@@ -51,6 +52,7 @@ struct pg_message {
     uint32_t column_count;
     struct pg_column columns[PG_COLUMNS_MAX];
     struct slice truncated; /* big-endian oids of 4 bytes */
+    struct slice contents;  /* of a LOGICAL_MESSAGE, whose `lsn` is the end of its record */
 };
 
 /* Decodes the contents of one CopyData message. Returns 0 or TG_CORRUPT. */

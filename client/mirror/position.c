@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "client/mirror/mirror.h"
+#include "client/mirror/publication.h"
 #include "client/mirror/selection.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
@@ -117,12 +118,19 @@ static void read_settings(struct mirror *m, const char *text)
     const struct json_value *root = json_doc_root(doc);
     snprintf(m->source_id, sizeof m->source_id, "%s", client_json_str(root, "source", ""));
     m->timeline = client_json_uint(root, "timeline");
-    m->stamp = client_json_uint(root, "stamp");
+    m->stamp = (struct stamp){.start_lsn = client_json_uint(root, "stamp_start_lsn"),
+                              .end_lsn = client_json_uint(root, "stamp_end_lsn"),
+                              .us = client_json_uint(root, "stamp_us"),
+                              .in_comment = client_json_uint(root, "stamp")};
+    m->publication_version = client_json_uint(root, "publication_version");
+    m->written_version = client_json_uint(root, "version");
     m->keeps_instants = client_json_str(root, "types", "")[0] != '\0';
     m->last.lsn = client_json_uint(root, "commit_lsn");
     m->last.us = client_json_uint(root, "commit_us");
     for (int i = 0; i < SETTING_COUNT; i++) {
-        const bool is_chosen = m->settings[i] != NULL && (i == SETTING_SLOT || i == SETTING_TABLES);
+        const bool is_chosen =
+            m->settings[i] != NULL &&
+            (i == SETTING_SLOT || i == SETTING_TABLES || i == SETTING_PUBLICATION);
 
         if (is_chosen)
             continue;
@@ -230,20 +238,12 @@ int position_refresh(struct mirror *m)
     return tg_fail(&m->msg, TG_TIMEOUT, "the last commit is not visible yet; see tidegate status");
 }
 
-/* A time also exceeds the stamps of an earlier database with the same slot. */
 int position_stamp(struct mirror *m)
 {
-    m->stamp = MAX(m->stamp + 1, m->position.changed_us);
-    const int err = source_query(&m->catalog,
-                                 "SELECT quote_literal('" OWN_COMMENT "%" PRIu64 "' || "
-                                 "current_setting('tidegate.column_rules'))",
-                                 m->stamp);
-    if (err != 0)
-        return err;
-    return source_query(&m->catalog,
-                        "SET LOCAL synchronous_commit = local; "
-                        "COMMENT ON PUBLICATION \"%s\" IS %s",
-                        m->settings[SETTING_SLOT], source_text(&m->catalog, 0));
+    const bool has_rules = m->settings[SETTING_COLUMN_RULES][0] != '\0';
+    const int err = has_rules ? publication_save_rules(&m->catalog) : 0;
+
+    return err != 0 ? err : stamp_write(&m->catalog, &m->stamp);
 }
 
 int position_begin(struct mirror *m)
@@ -266,7 +266,12 @@ static void print_database(const struct mirror *m, struct buf *out)
     json_writer_object(&writer);
     json_member_str(&writer, "source", m->source_id);
     json_member_uint(&writer, "timeline", m->timeline);
-    json_member_uint(&writer, "stamp", m->stamp);
+    json_member_uint(&writer, "stamp", m->stamp.in_comment);
+    json_member_uint(&writer, "stamp_start_lsn", m->stamp.start_lsn);
+    json_member_uint(&writer, "stamp_end_lsn", m->stamp.end_lsn);
+    json_member_uint(&writer, "stamp_us", m->stamp.us);
+    json_member_uint(&writer, "publication_version", m->publication_version);
+    json_member_uint(&writer, "version", m->position.version + 1);
     json_member_uint(&writer, "commit_lsn", m->last.lsn);
     json_member_uint(&writer, "commit_us", m->last.us);
     for (int i = 0; i < SETTING_COUNT; i++)

@@ -10,6 +10,7 @@
 
 #include "client/mirror/column_rules.h"
 #include "client/mirror/mirror.h"
+#include "client/mirror/publication.h"
 #include "client/mirror/selection.h"
 #include "client/mirror/stop.h"
 #include "common/base/log.h"
@@ -17,55 +18,6 @@
 static uint32_t listed_oid(const PGresult *list, int row)
 {
     return (uint32_t)strtoul(PQgetvalue(list, row, LISTED_OID), NULL, 10);
-}
-
-/* Makes the publication have exactly the listed tables that have no obstacle. */
-static int publish(struct mirror *m, const PGresult *list)
-{
-    const char *name = m->settings[SETTING_SLOT];
-    struct buf wanted = BUF_INIT, added = BUF_INIT;
-    int err = 0;
-
-    for (int i = 0; i < PQntuples(list); i++) {
-        if (!PQgetisnull(list, i, LISTED_OBSTACLE))
-            continue;
-        buf_printf(&wanted, ",%u", listed_oid(list, i));
-        if (PQgetvalue(list, i, LISTED_IS_PUBLISHED)[0] != 't' &&
-            PQgetlength(list, i, LISTED_COMMANDS) == 0)
-            buf_printf(&added, ",%u", listed_oid(list, i));
-    }
-    TG_CHECK_MEMORY(buf_cstr(&wanted) != NULL && buf_cstr(&added) != NULL);
-    err = source_query(
-        &m->catalog,
-        "SELECT pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot AND "
-        "to_jsonb(p) ->> 'pubgencols' IS DISTINCT FROM 'n' "
-        "FROM pg_publication p WHERE pubname = '%s'",
-        name);
-    const bool is_complete = source_bool(&m->catalog, 0);
-    if (err == 0)
-        err = source_query(&m->catalog,
-                           "SELECT prrelid::regclass FROM pg_publication p JOIN pg_publication_rel "
-                           "ON prpubid = p.oid WHERE pubname = '%s' AND prrelid <> ALL ('{0%s}')",
-                           name, wanted.data);
-    if (err == 0)
-        err = source_alter_publication(&m->catalog, name, "DROP");
-    if (err == 0 && !is_complete)
-        err = source_query(&m->catalog,
-                           "ALTER PUBLICATION \"%s\" SET (publish_via_partition_root, "
-                           "publish = 'insert, update, delete, truncate'%s)",
-                           name,
-                           PQserverVersion(m->catalog.conn) >= 180000
-                               ? ", publish_generated_columns = stored"
-                               : "");
-    if (err == 0)
-        err = source_query(&m->catalog,
-                           "SELECT oid::regclass FROM pg_class WHERE oid = ANY ('{0%s}')",
-                           added.data);
-    if (err == 0)
-        err = source_alter_publication(&m->catalog, name, "ADD");
-    buf_close(&wanted);
-    buf_close(&added);
-    return err;
 }
 
 void reconcile_staging_name(const struct mirror_table *table, char name[NAME_BYTES])
@@ -348,7 +300,7 @@ static int compare_source(struct mirror *m)
     m->catalog_lsn = 0;
     m->is_reconciling = true;
     if (err == 0)
-        err = publish(m, list);
+        err = publication_follow(&m->catalog, m->publication_version, list);
     if (err == 0 && have_rules_changed)
         err = position_stamp(m);
     for (int i = 0; err == 0 && i < PQntuples(list); i++)

@@ -10,7 +10,7 @@
 #include "common/base/check.h"
 
 const char *const source_setting_names[] = {"slot",    "tables", "column_rules", "as_text",
-                                            "as_null", "types",  "excluded"};
+                                            "as_null", "types",  "excluded",     "publication"};
 
 /* Overrides whatever the server, the database, the role or the URL say about the text of values, and
  * about timeouts. TCP's keepalives release the slot if this machine disappears. */
@@ -49,7 +49,8 @@ static const char PARTS[] =
     "suspect AS (SELECT unnest(suspects) AS id, column_names FROM rule), "
     "col AS NOT MATERIALIZED (SELECT " SQL_COLUMN_ID " AS id, "
     "    xmin AS altered_by, *, attgenerated = '' OR attgenerated = 's' AND "
-    "    current_setting('server_version_num')::int >= 180000 AS is_sent "
+    "    current_setting('server_version_num')::int >= 180000 "
+    "    AND NOT (SELECT omits_generated FROM pub) AS is_sent "
     "  FROM pg_attribute WHERE attnum > 0 AND NOT attisdropped), "
     "enum AS (SELECT enumtypid, json_agg(enumlabel ORDER BY oid) AS labels, "
     "    string_agg(xmin || ' ', '' ORDER BY oid) AS labeled_by "
@@ -84,7 +85,7 @@ static const char PARTS[] =
 static const char DEFINITION[] =
     "json_strip_nulls(json_build_object('name', name, 'sql_name', sql_name, "
     "  'file', t.relfilenode::int8, 'last_number', t.relnatts, "
-    "  'signature', md5(concat_ws('/', pub.xmin, member.oid, "
+    "  'signature', md5(concat_ws('/', pub.xmin, membership, "
     "    coalesce((SELECT min(oid) FROM pg_constraint "
     "      WHERE conrelid = t.oid AND conindid = k.indexrelid), k.indexrelid), "
     "    (SELECT string_agg(e.xmin || enumlabel::text, ',' ORDER BY e.oid) "
@@ -116,7 +117,15 @@ static const char DEFINITION[] =
 static const char STATE[] =
     "8192 * (greatest(t.relpages, 0) + "
     "  (SELECT coalesce(sum(greatest(relpages, 0)), 0) FROM part WHERE root = t.oid)), "
-    "member.oid IS NOT NULL ";
+    "membership IS NOT NULL ";
+
+/* Precedes the obstacle of a table that the identity watch may not unpublish. */
+static const char REFUSED_UPDATES[] =
+    "CASE WHEN NOT is_own AND membership IS NOT NULL AND t.oid = ANY (" SQL_UNIDENTIFIED ") "
+    "  THEN concat('its updates and deletes fail in PostgreSQL; ', CASE WHEN member.oid IS NOT "
+    "NULL "
+    "    THEN format('to allow them, run ALTER PUBLICATION %I DROP TABLE ONLY %s; ', "
+    "      pubname, sql_name) END) ELSE '' END ";
 
 /* Publishing a table that has an obstacle would expose values that were left out, make the
  * application's updates fail, or omit changes. */
@@ -169,26 +178,23 @@ static const char OBSTACLE[] =
     "      AND pg_partition_root(i.indexrelid) = k.indexrelid "
     "      AND (i.indisreplident OR relreplident = 'd' AND i.indisprimary))) LIMIT 1) END ";
 
-/* LISTED_COMMANDS. No command takes a privilege from any role, as a change of the owner would.
+#define SQL_CREATE_PUBLICATION \
+    "format('CREATE PUBLICATION %I WITH (%s);', pubname, wanted_options) "
+
+/* LISTED_COMMANDS. No command takes a privilege from any role, or lets the mirror's role write.
  *
- * Only a table's owner and the members of that role can publish it. If the mirror's role cannot become
- * a member, or would gain a superuser's rights, the administrator publishes the table instead. From
- * version 18, updates fail if a publication omits a generated column of the replica identity. */
+ * Only a table's owner and the members of that role can publish it, so the administrator publishes the
+ * other tables. Each has its own statement, which holds no lock while it waits for another. */
 static const char TABLE_COMMANDS[] =
     "concat_ws(chr(10), "
-    "  CASE WHEN member.oid IS NOT NULL OR pg_has_role(t.relowner, 'USAGE') THEN NULL "
-    "  WHEN t.relowner >= 16384 AND NOT pg_has_role(user, t.relowner, 'MEMBER') AND NOT EXISTS "
-    "      (SELECT FROM pg_roles r WHERE rolname = user AND NOT rolinherit OR "
-    "        (rolsuper OR rolname = user) AND pg_has_role(t.relowner, r.oid, 'MEMBER')) "
-    "    THEN format('GRANT %s TO %I; -- to publish its tables; %2$I can then also change and "
-    "drop them', t.relowner::regrole, user) "
-    "  ELSE concat(CASE WHEN pub.oid IS NULL THEN format('CREATE PUBLICATION %I%s; "
-    "COMMENT ON PUBLICATION %1$I IS ''" OWN_COMMENT "0''; ALTER PUBLICATION %1$I OWNER TO %3$I;', "
-    "      current_setting('tidegate.slot'), "
-    "      CASE WHEN current_setting('server_version_num')::int >= 180000 "
-    "        THEN ' WITH (publish_generated_columns = stored)' END, user) || chr(10) END, "
-    "    format('ALTER PUBLICATION %I ADD TABLE ONLY %s;', current_setting('tidegate.slot'), "
-    "      sql_name)) END, "
+    "  CASE WHEN membership IS NULL AND NOT (is_own AND pg_has_role(t.relowner, 'USAGE')) "
+    "    THEN concat(CASE WHEN pub.oid IS NULL AND is_own THEN " SQL_CREATE_PUBLICATION
+    "      || format(' COMMENT ON PUBLICATION %I IS %L; ALTER PUBLICATION %1$I OWNER TO %3$I;', "
+    "        pubname, '" OWN_COMMENT "0', user) || chr(10) END, "
+    "      format('ALTER PUBLICATION %I ADD TABLE ONLY %s;', pubname, sql_name)) END, "
+    "  CASE WHEN t.relkind = 'p' AND NOT pubviaroot AND NOT is_own "
+    "    THEN format('ALTER PUBLICATION %I SET (publish_via_partition_root); -- also affects its "
+    "other subscribers, and all tables are copied again', pubname) END, "
     "  CASE WHEN NOT has_schema_privilege(t.relnamespace, 'USAGE') "
     "    THEN format('GRANT USAGE ON SCHEMA %s TO %I;', t.relnamespace::regnamespace, user) END, "
     "  CASE WHEN NOT has_table_privilege(t.oid, 'SELECT') "
@@ -197,7 +203,8 @@ static const char TABLE_COMMANDS[] =
     "    THEN format('ALTER ROLE %I BYPASSRLS; -- ends all row security for %1$I; if an "
     "application uses that role, give the mirror its own instead', user) END, "
     "  CASE WHEN prqual IS NOT NULL OR prattrs IS NOT NULL THEN format( "
-    "    'ALTER PUBLICATION %I DROP TABLE ONLY %s; -- it has a filter; the mirror then copies all "
+    "    'ALTER PUBLICATION %I DROP TABLE ONLY %s; ALTER PUBLICATION %1$I ADD TABLE ONLY %2$s; "
+    "-- removes its row filter or column list, for all subscribers; the mirror then copies all "
     "its rows, and all columns that --as-null does not name', pubname, sql_name) END) ";
 
 /* LISTED_NOTE and LISTED_NULLED_KEY. */
@@ -212,12 +219,24 @@ static const char OMISSIONS[] =
     "(SELECT min(attname::text) FROM col "
     "  WHERE attrelid = t.oid AND attnum = ANY (key) AND id IN (TABLE as_null)) ";
 
+/* `membership` is NULL unless the table is published, and changes if the table may have left the
+ * publication for a while. One that is not published by name leaves while it is unlogged, which gives
+ * it a new file, or while it is in another schema, which rewrites its row in pg_depend. */
+#define SQL_JOIN_MEMBERSHIP                                                                      \
+    "LEFT JOIN pg_publication_rel member ON prpubid = pub.oid AND prrelid = t.oid "              \
+    "CROSS JOIN LATERAL (SELECT CASE WHEN member.oid IS NOT NULL THEN member.oid::text "         \
+    "  WHEN t.relpersistence = 'u' THEN NULL WHEN puballtables THEN t.relfilenode::text "        \
+    "  ELSE (SELECT concat_ws(' ', s.oid, t.relfilenode, (SELECT min(d.xmin::text) "             \
+    "      FROM pg_depend d WHERE classid = 'pg_class'::regclass AND objid = t.oid "             \
+    "        AND refclassid = 'pg_namespace'::regclass)) "                                       \
+    "    FROM pg_publication_namespace s WHERE pnpubid = pub.oid AND pnnspid = t.relnamespace) " \
+    "  END AS membership) published "
+
 /* `k` is the index of the key. `spare` is the best index that could be the replica identity. It is the
  * key of a table whose identity is FULL, except in a mirror that release 0.3 began, where that would
  * need a copy. From version 18, a column can have NULL despite a constraint that is not validated. */
 static const char FROM_TABLES[] =
-    "FROM t LEFT JOIN pg_publication pub ON pubname = current_setting('tidegate.slot') "
-    "  LEFT JOIN pg_publication_rel member ON prpubid = pub.oid AND prrelid = t.oid "
+    "FROM t CROSS JOIN pub " SQL_JOIN_MEMBERSHIP
     "  LEFT JOIN LATERAL (SELECT oid, relname FROM pg_index JOIN pg_class ON oid = indexrelid "
     "    WHERE indrelid = t.oid AND indisunique AND indisvalid AND indimmediate "
     "      AND indpred IS NULL AND (indisprimary OR (indkey::int2[])[0:indnkeyatts - 1] <@ "
@@ -263,6 +282,7 @@ const char source_catalog_hash[] =
     "    FROM pg_roles WHERE pg_has_role(oid, 'MEMBER') "
     "  UNION ALL SELECT oid, xmin FROM pg_enum "
     "  UNION ALL SELECT oid, xmin FROM pg_publication "
+    "  UNION ALL SELECT oid, xmin FROM pg_publication_namespace "
     "  UNION ALL SELECT oid, xmin FROM pg_publication_rel) entries) ";
 
 /* A copy needs a second, temporary slot. Amazon RDS grants replication through a role. As a synchronous
@@ -285,9 +305,14 @@ static const char SERVER_COMMANDS[] =
     "      (rolsuper OR rolreplication) OR rolname = 'rds_replication' AND pg_has_role(oid, "
     "'USAGE')) "
     "    THEN format('ALTER ROLE %I REPLICATION;', user) END, "
-    "  CASE WHEN NOT has_database_privilege(current_database(), 'CREATE') AND NOT EXISTS "
-    "      (SELECT FROM pg_publication WHERE pubname = current_setting('tidegate.slot')) "
-    "    THEN format('GRANT CREATE ON DATABASE %I TO %I;', current_database(), user) END) ";
+    "  (SELECT format('GRANT EXECUTE ON FUNCTION %s TO %I;', oid::regprocedure, user) FROM pg_proc "
+    "    WHERE proname = 'pg_logical_emit_message' AND proargtypes[2] = 'text'::regtype "
+    "      AND oid < 16384 AND NOT has_function_privilege(oid, 'EXECUTE')), "
+    "  CASE WHEN is_own THEN NULL WHEN pub.oid IS NULL THEN " SQL_CREATE_PUBLICATION
+    "    WHEN NOT has_all_operations THEN format('ALTER PUBLICATION %I SET (publish = %L); -- also "
+    "affects its other subscribers, and updates fail in its tables without a replica identity', "
+    "      pubname, 'insert, update, delete, truncate') END) "
+    "FROM (" SQL_PUBLICATION ") pub";
 
 bool source_gave_way(const struct source *source)
 {
@@ -471,11 +496,12 @@ int source_current_lsn(struct source *source, uint64_t *lsn)
 
 int source_read_tables(struct source *source, uint32_t oid)
 {
-    return source_query(source,
-                        "WITH RECURSIVE t AS (%s AND (%u = 0 OR c.oid = '%u')), %s SELECT t.oid, "
-                        "name, sql_name, %s, %s, %s, %s, %s %s",
-                        SELECTED, oid, oid, PARTS, DEFINITION, STATE, OBSTACLE, TABLE_COMMANDS,
-                        OMISSIONS, FROM_TABLES);
+    return source_query(
+        source,
+        "WITH RECURSIVE t AS (%s AND (%u = 0 OR c.oid = '%u')), pub AS (" SQL_PUBLICATION "), %s "
+        "SELECT t.oid, name, sql_name, %s, %s, %s || %s, %s, %s %s",
+        SELECTED, oid, oid, PARTS, DEFINITION, STATE, REFUSED_UPDATES, OBSTACLE, TABLE_COMMANDS,
+        OMISSIONS, FROM_TABLES);
 }
 
 /* The length of the first line. A newline within a quoted name ends no line: without its beginning,
@@ -665,17 +691,22 @@ int source_copy_next(struct source *source, struct slice *line, struct pg_tuple 
 
 /* While a large batch is applied, nobody reads the stream. Its keepalives satisfy wal_sender_timeout,
  * but not tcp_user_timeout. */
-int source_start_stream(struct source *source, uint64_t from)
+int source_start_stream(struct source *source, uint64_t from, bool with_messages)
 {
-    const int err =
-        source_query(source, "SET tcp_user_timeout = 0; SELECT current_setting('tidegate.slot')");
+    struct buf publication = BUF_INIT;
+    int err = source_query(source, "SET tcp_user_timeout = 0; "
+                                   "SELECT current_setting('tidegate.slot'), quote_ident(pubname) "
+                                   "FROM (" SQL_PUBLICATION ") pub");
 
-    if (err != 0)
-        return err;
-    return source_query(source,
-                        "START_REPLICATION SLOT \"%s\" LOGICAL " LSN_FORMAT
-                        " (proto_version '1', publication_names '%s')",
-                        source_text(source, 0), LSN_PARTS(from), source_text(source, 0));
+    source_append_literal(&publication, source_text(source, 1));
+    if (err == 0)
+        err = source_query(source,
+                           "START_REPLICATION SLOT \"%s\" LOGICAL " LSN_FORMAT
+                           " (proto_version '1', publication_names %s, messages '%s')",
+                           source_text(source, 0), LSN_PARTS(from), publication.data,
+                           with_messages ? "true" : "false");
+    buf_close(&publication);
+    return err;
 }
 
 int source_receive(struct source *source, struct slice *message)

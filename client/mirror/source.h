@@ -12,11 +12,42 @@
 #define LSN_FORMAT     "%X/%X"
 #define LSN_PARTS(lsn) (unsigned)((lsn) >> 32), (unsigned)(lsn)
 
-/* Starts the comment on a publication that a mirror has created. The stamp follows, and then any column
- * rules. SQL_STAMP is the stamp of a row of pg_publication, or NULL if the publication is not a mirror's. */
+/* Starts the comment on a publication that a mirror has created. A number follows (see struct stamp),
+ * and then any column rules. SQL_COMMENT_NUMBER is NULL for any other row of pg_publication. */
 #define OWN_COMMENT "tidegate mirror "
-#define SQL_STAMP \
-    "substring(obj_description(oid, 'pg_publication'), '^" OWN_COMMENT "([0-9]+)(?:$|[[])')"
+#define SQL_COMMENT_NUMBER \
+    "substring(obj_description(oid, 'pg_publication'), '^" OWN_COMMENT "([0-9]+)(?:$|[[])') "
+
+/* Whether a row of pg_publication is the mirror's own, which it may change and drop. */
+#define SQL_IS_OWN_PUBLICATION                                                        \
+    "(pubname = current_setting('tidegate.slot') AND pg_has_role(pubowner, 'USAGE') " \
+    "  AND pubname <> current_setting('tidegate.publication') "                       \
+    "  AND " SQL_COMMENT_NUMBER " IS NOT NULL) "
+
+/* One row for the publication in use. If that does not exist, `oid` is NULL, and `is_own` tells whether
+ * the mirror will create it. From version 18, updates fail if a publication omits a generated column
+ * of the replica identity. */
+#define SQL_PUBLICATION                                                                           \
+    "SELECT pubname, oid, p.xmin, puballtables, pubviaroot, "                                     \
+    "  pubinsert AND pubupdate AND pubdelete AND pubtruncate AS has_all_operations, "             \
+    "  to_jsonb(p) ->> 'pubgencols' IS NOT DISTINCT FROM 'n' AS omits_generated, "                \
+    "  concat('publish_via_partition_root', "                                                     \
+    "    CASE WHEN current_setting('server_version_num')::int >= 180000 "                         \
+    "    THEN ', publish_generated_columns = stored' END) AS wanted_options, "                    \
+    "  CASE WHEN oid IS NOT NULL THEN " SQL_IS_OWN_PUBLICATION                                    \
+    "    ELSE named = '' AND has_database_privilege(current_database(), 'CREATE') END AS is_own " \
+    "FROM current_setting('tidegate.publication') named, "                                        \
+    "  CAST(coalesce(nullif(named, ''), current_setting('tidegate.slot')) AS name) pubname "      \
+    "  LEFT JOIN pg_publication p USING (pubname) "
+
+/* The oids of the tables whose updates and deletes PostgreSQL refuses if they are published. Locks no
+ * table. A virtual column is never published, so it makes the identity FULL invalid. */
+#define SQL_UNIDENTIFIED                                                                      \
+    "ARRAY(SELECT unnest(ARRAY[oid, pg_partition_root(oid)::oid]) "                           \
+    "  FROM pg_class WHERE relkind = 'r' AND oid >= 16384 AND CASE relreplident WHEN 'f' "    \
+    "    THEN EXISTS (SELECT FROM pg_attribute WHERE attrelid = oid AND attgenerated = 'v') " \
+    "    ELSE NOT EXISTS (SELECT FROM pg_index WHERE indrelid = oid AND indimmediate "        \
+    "      AND (indisreplident OR relreplident = 'd' AND indisprimary)) END) "
 
 /* The pattern, replacement and flags with which regexp_replace() escapes a list of columns for a shell.
  * Users paste the flags that the mirror prints, and a name can have any character. */
@@ -33,7 +64,8 @@ enum {
     /* The release whose types the mirror uses for good: NEWEST_TYPES when it began, or "" for 0.3, which
      * makes text of an array and a DATETIME of a timestamptz. */
     SETTING_TYPES,
-    SETTING_EXCLUDED, /* see SQL_EXCLUDED */
+    SETTING_EXCLUDED,    /* see SQL_EXCLUDED */
+    SETTING_PUBLICATION, /* "" for the one with the name of the slot */
     SETTING_COUNT
 };
 extern const char *const source_setting_names[SETTING_COUNT];
@@ -151,8 +183,9 @@ int source_copy_start(struct source *source, const struct definition *definition
 int source_copy_next(struct source *source, struct slice *line, struct pg_tuple *row,
                      struct buf *scratch);
 
-/* Starts the slot's stream on a connection that replicates. It omits the commits before `from`. */
-int source_start_stream(struct source *source, uint64_t from);
+/* Starts the slot's stream on a connection that replicates. It omits the commits before `from`.
+ * Only `with_messages` does it have PG_LOGICAL_MESSAGE. */
+int source_start_stream(struct source *source, uint64_t from, bool with_messages);
 /* Returns a message of the stream, which is valid until the next call, or waits briefly and returns
  * an empty one. */
 int source_receive(struct source *source, struct slice *message);

@@ -142,6 +142,7 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
         break;
     case PG_TYPE:
     case PG_ORIGIN:
+    case PG_LOGICAL_MESSAGE:
         return 0;
     }
     batch->announced = 0;
@@ -269,7 +270,7 @@ static int start_replication(struct mirror *m, uint64_t from, uint64_t *confirme
 
     if (err != 0 || (err = source_await_slot(&m->catalog)) != 0)
         return err;
-    err = source_start_stream(&m->stream, from);
+    err = source_start_stream(&m->stream, from, false);
     if (err == 0)
         err = source_query(
             &m->catalog,

@@ -42,7 +42,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_array(input, (struct column_type){.kind = TYPE_DOUBLE});
     check_array(input, (struct column_type){.kind = TYPE_DATETIME, .scale = 6});
     message.before.count = message.after.count = message.column_count = 0;
-    message.truncated.len = 0;
+    message.truncated.len = message.contents.len = 0;
     if (pgoutput_decode(input, &message) != 0 || message.kind == PG_TYPE ||
         message.kind == PG_ORIGIN)
         return 0;
@@ -53,6 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (uint32_t i = 0; i < message.column_count; i++)
         check_within(input, message.columns[i].name);
     check_within(input, message.truncated);
+    check_within(input, message.contents);
     TG_CHECK(pgoutput_decode(slice_of(data, size - 1), &message) != 0);
     return 0;
 }
