@@ -548,7 +548,7 @@ def test_publication_of_others_is_neither_dropped_nor_advised_on(m):
     m.source("SELECT pg_create_logical_replication_slot('theirs', 'pgoutput')")
     for flag in "--drop", "--once":
         [error] = m.run(flag, "--slot", "theirs", status=1).splitlines()
-        assert "belongs to another database or program" in error
+        assert "slot theirs belongs to another database or program" in error
     m.source("SELECT pg_drop_replication_slot('theirs')", "DROP PUBLICATION theirs")
 
 
