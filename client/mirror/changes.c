@@ -30,6 +30,7 @@ struct converter {
     struct mirror *m;
     const struct mirror_table *table;
     const struct definition *d;
+    bool is_exact; /* the destination has the source's rows; see rule 3 in copy.c */
     struct spool_reader reader;
     uint32_t sent_count;
     int places[PG_COLUMNS_MAX];
@@ -193,8 +194,8 @@ static int fill_unchanged(struct converter *c, struct moved_row *old)
         if (c->after[i].kind != PG_UNCHANGED)
             continue;
         if (old->values[i] == NULL && strlen(old->route) <= ROUTE_BYTES_MAX &&
-            (err = target_read(&c->m->target, c->table->name, old->route, take_stored, c, NULL)) !=
-                0)
+            (err = target_read(&c->m->target, mirror_table_destination(c->table), old->route,
+                               take_stored, c, NULL)) != 0)
             return err;
         /* An unchanged value is large, so only --invalid-as-null explains a stored NULL. */
         const bool is_null = old->values[i] != NULL && old->values[i][0] == '\0';
@@ -247,7 +248,10 @@ static int produce(void *data, struct buf *out, uint64_t *rows)
         return err;
     struct moved_row *from = c->moved != NULL && c->deletes ? find_moved(c, c->before) : NULL;
     struct moved_row *to = c->moved != NULL && c->writes ? find_moved(c, c->after) : NULL;
-    if (c->deletes && c->lacks_values) {
+    if (c->deletes && c->lacks_values && !c->is_exact) {
+        if (!copy_state_note_moved(c->table, c->after))
+            err = needs_copy(c, "too many rows with large values have changed their keys");
+    } else if (c->deletes && c->lacks_values) {
         TG_CHECK(from != NULL);
         err = fill_unchanged(c, from);
     }
@@ -334,7 +338,8 @@ static int collect_kept(struct converter *c)
     snprintf(route, sizeof route, "_scan?version=%" PRIu64 "&table_id=%" PRIu64, table->version,
              table->id);
     if (err == 0 && !table->changes.is_truncated)
-        err = target_read(&c->m->target, table->name, route, keep_stored, c, NULL);
+        err = target_read(&c->m->target, mirror_table_destination(table), route, keep_stored, c,
+                          NULL);
     if (!may_rewrite(c))
         return tg_fail(
             &c->m->msg, TG_DATA_QUALITY,
@@ -389,6 +394,7 @@ int changes_load(struct mirror *m, struct mirror_table *table)
 
     c->m = m;
     c->table = table;
+    c->is_exact = copy_state_is_exact(table, m->lsn);
     c->d = table->definition;
     for (uint32_t i = 0; i < c->d->count; i++) {
         json_append_cstr(&c->labels[i], c->d->columns[i].name);
@@ -404,14 +410,15 @@ int changes_load(struct mirror *m, struct mirror_table *table)
     int err = check_partitions(c);
     if (err == 0 && rewrites)
         err = collect_kept(c);
-    else if (err == 0 && changes->may_move_unchanged)
+    else if (err == 0 && changes->may_move_unchanged && c->is_exact)
         err = collect_moved(c);
     if (err == 0 && changes->is_truncated && is_partial) /* one load cannot do both */
-        err = target_load(&m->target, table->name, "overwrite: true\r\n", NULL, NULL);
+        err = target_load(&m->target, mirror_table_destination(table), "overwrite: true\r\n", NULL,
+                          NULL);
     spool_rewind(&c->reader, &changes->spool, m->spill);
     if (err == 0)
-        err =
-            target_load(&m->target, table->name, headers, rewrites ? produce_keyless : produce, c);
+        err = target_load(&m->target, mirror_table_destination(table), headers,
+                          rewrites ? produce_keyless : produce, c);
     table->changes.invalid_count = c->invalid_count;
 
     for (struct old_row *row = c->old_rows, *next; row != NULL; row = next) {

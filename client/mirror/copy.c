@@ -1,19 +1,166 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A temporary slot gives a snapshot and its exact position. The other tables are brought to that position
- * and wait there, so a first, a resumed and a repeated copy all join the stream in the same way. */
+/* Copies tables while the stream goes on, without holding a lock or a snapshot in the source for long.
+ *
+ * A table that is being copied follows the stream like any other, but into a staging table, which
+ * starts empty. Between batches, a short transaction reads the next range of keys into that table. A
+ * range may be ahead of the position, so the stream repeats changes that the range has seen. That is
+ * harmless: a change sets values or deletes a row, so each value ends as its last change left it, and a
+ * value that no later change touches was read correctly. Once all ranges are read and the position has
+ * passed the last read, the staging table is therefore exact, and staging.c shows it to readers.
+ *
+ * The argument needs four rules:
+ *
+ * 1. From the creation of the staging table, the stream has all changes of the table, in a known
+ *    layout. PostgreSQL omits what a transaction wrote before the table was published. So the copy waits
+ *    for the table's writers, notes the end of the WAL as start_lsn, and begins when the position is
+ *    there. That also passes over any backlog with older columns or with bad values.
+ * 2. A range sees every transaction that the stream has delivered; otherwise it would undo or miss a
+ *    change. A commit can be delivered before it is visible, so ranges wait for those transactions too.
+ *    At the beginning and after a restart, they are found by their locks; see writers.c.
+ * 3. No change depends on what the staging table has under another key. An update that changes the key
+ *    and omits a large value would, so the new key is noted in moved_keys, and that row is read again
+ *    like a range. If rows keep moving faster than they are read, a snapshot finishes the copy.
+ * 4. A range is read with the staging table's definition. reconcile.c alters that table as it would
+ *    the real one, or else abandons the copy. Ranges pause while the columns are ahead of the position.
+ *
+ * A change of a table without a key cannot be repeated. Such a table is read in one piece, in the
+ * snapshot of a temporary slot, while all tables wait at exactly that snapshot's position.
+ *
+ * Each read is committed together with the copy's progress and a new stamp. So a crash loses one range,
+ * and a source that was restored to a time before a read is noticed, which abandons all copies. */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "client/mirror/mirror.h"
-#include "common/base/ascii.h"
+#include "client/mirror/range.h"
+#include "client/mirror/staging.h"
+#include "client/mirror/stop.h"
+#include "client/mirror/writers.h"
 #include "common/base/log.h"
 
-struct copy {
-    struct mirror *m;
-    struct mirror_table *table;
-    struct definition *definition;
-    struct buf scratch;
-    uint64_t rows;
+enum {
+    TURN_MS = 600,         /* after which a turn starts no further step of one kind */
+    STREAM_MS_MAX = 4000,  /* between turns, if the stream does not catch up */
+    REPORT_WAIT_MS = 2000, /* after which a wait for writers is reported */
+    RETRY_MS = 250,        /* after a failed step; doubled for each further failure */
+    RETRY_DOUBLINGS_MAX = 4,
+    SNAPSHOT_WAIT_MS = 1000, /* for one transaction; doubled each time that does not suffice */
+    SNAPSHOT_DOUBLINGS_MAX = 12,
+    REREADS_MAX = 4 /* of moved rows after the last range, before a snapshot is used */
 };
+
+/* ---- Waits and failures ---- */
+
+static void set_reason(struct mirror_table *table, const char *reason)
+{
+    snprintf(table->reason, sizeof table->reason, "%s", reason);
+    table->is_unsaved = true;
+}
+
+/* Makes a delay the table's reason, and logs it if it is new. */
+static void report_delay(struct mirror_table *table, const char *delay)
+{
+    if (table->wait.is_reported && strcmp(table->reason, delay) == 0)
+        return;
+    log_warn("mirror", "the copy of table %s is delayed: %s", table->name, delay);
+    set_reason(table, delay);
+    table->wait.is_reported = true;
+}
+
+static void report_writers(struct mirror_table *table)
+{
+    struct copy_wait *wait = &table->wait;
+    char delay[160];
+    uint32_t xid;
+
+    if (wait->writers.len == 0)
+        wait->since_ms = 0;
+    else if (wait->since_ms == 0)
+        wait->since_ms = mirror_now_ms();
+    if (wait->since_ms == 0 || mirror_now_ms() - wait->since_ms < REPORT_WAIT_MS)
+        return;
+    memcpy(&xid, wait->writers.data, sizeof xid);
+    snprintf(delay, sizeof delay,
+             "it waits for transaction %u to end; find that in PostgreSQL's pg_stat_activity or "
+             "pg_prepared_xacts",
+             xid);
+    report_delay(table, delay);
+}
+
+/* Whether the next step of the table's copy waits for nothing but perhaps the position. */
+static bool is_ready(const struct mirror_table *table)
+{
+    const struct copy_wait *wait = &table->wait;
+
+    return table->state == TABLE_COPYING && !table->is_leaving && table->earlier == NULL &&
+           wait->listed != NULL && mirror_now_ms() >= wait->retry_ms;
+}
+
+static bool may_read(const struct mirror_table *table)
+{
+    return is_ready(table) && table->wait.knows_writers && table->wait.writers.len == 0;
+}
+
+static bool has_unread_rows(const struct mirror_table *table)
+{
+    const struct staging *staging = table->staging;
+
+    return staging == NULL || !staging->is_read || staging->moved_keys.len > 0;
+}
+
+static void use_snapshot(struct mirror_table *table, const char *reason)
+{
+    log_warn("mirror", "the other tables will wait while a snapshot of table %s is read: %s",
+             table->name, reason);
+    table->staging->needs_snapshot = true;
+    table->wait.knows_writers = false;
+}
+
+static void note_success(struct mirror *m, struct mirror_table *table)
+{
+    if (table->wait.is_reported && table->state == TABLE_COPYING)
+        set_reason(table, "its rows are being read");
+    table->wait.is_reported = false;
+    table->wait.failures = 0;
+    stop_judge(m, table, 0);
+    m->turn.has_work = true;
+}
+
+/* Handles the error of one table's step: stops the table, or lets it try again later. Returns the
+ * errors that concern the whole mirror, which the commit finds if Tidegate is at fault. */
+static int note_failure(struct mirror *m, struct mirror_table *table, int err)
+{
+    struct copy_wait *wait = &table->wait;
+
+    source_close(&m->ranges);
+    target_abort(&m->target, NULL);
+    if ((err = stop_judge(m, table, err)) == TG_DATA_QUALITY) {
+        position_stop(table, m->msg.text);
+        return position_commit(m);
+    }
+    if (err != TG_STALE && err != TG_UNREACHABLE)
+        return err;
+    if (err == TG_UNREACHABLE || wait->failures >= RETRY_DOUBLINGS_MAX)
+        report_delay(table, m->msg.text);
+    wait->retry_ms =
+        mirror_now_ms() + ((uint64_t)RETRY_MS << MIN(wait->failures, RETRY_DOUBLINGS_MAX));
+    wait->failures++;
+    return position_commit(m);
+}
+
+/* Commits what was read. The stamp also flushes the WAL, so the read has seen no commit that a crash of
+ * the source could undo. */
+static int commit_read(struct mirror *m, struct mirror_table *table)
+{
+    int err = position_stamp(m);
+
+    note_success(m, table);
+    if (err == 0 && (err = position_commit(m)) == 0)
+        m->has_progressed = true;
+    return err;
+}
+
+/* ---- Snapshots ---- */
 
 /* Moves the position to `lsn` while no table follows the stream. The backlog is read only if it may
  * name former partitions with a left-out column, and only as far as PostgreSQL can send it. */
@@ -26,33 +173,45 @@ static int skip_to(struct mirror *m, uint64_t lsn)
     int err = needs_partitions ? stream_follow(m, lsn) : 0;
     if ((err != 0 && err != TG_STALE) || (err = reconcile_tables(m)) != 0)
         return err;
+    source_close(&m->stream);
     m->lsn = lsn;
     m->last = (struct source_commit){.lsn = lsn};
     return position_commit(m);
 }
 
-int copy_open_snapshot(struct mirror *m)
+/* Opens m->snapshot and sets its position. That waits for each running transaction that has written,
+ * for `wait_ms` at most unless that is 0. */
+static int create_snapshot(struct mirror *m, unsigned wait_ms, uint64_t *lsn)
 {
     struct source *snapshot = &m->snapshot;
     int err = source_open(snapshot, m->url, true, m->settings, &m->msg);
 
     log_info("mirror", "taking a snapshot, once the source's running transactions have ended");
-    if (err != 0 ||
+    if (err != 0 || (err = source_query(snapshot, "SET lock_timeout = %u", wait_ms)) != 0 ||
         (err = source_query(snapshot, "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")) != 0 ||
         (err = source_query(snapshot,
                             "CREATE_REPLICATION_SLOT tidegate_snapshot_%d TEMPORARY LOGICAL "
                             "pgoutput (SNAPSHOT 'use')",
                             PQbackendPID(snapshot->conn))) != 0)
         return err;
-    const uint64_t lsn = source_parse_lsn(source_text(snapshot, 1));
-    if ((err = source_query(snapshot, "SAVEPOINT unlocked")) != 0)
-        return err;
-    if (position_count(m, TABLE_CURRENT) + position_count(m, TABLE_ALTERING) > 0)
-        err = stream_follow(m, lsn);
-    else
-        err = skip_to(m, lsn);
+    *lsn = source_parse_lsn(source_text(snapshot, 1));
+    return source_query(snapshot, "SAVEPOINT unlocked");
+}
+
+static int move_to(struct mirror *m, uint64_t lsn)
+{
+    const int err = position_has_followers(m) ? stream_follow(m, lsn) : skip_to(m, lsn);
+
     TG_CHECK(err != 0 || m->lsn == lsn);
     return err;
+}
+
+int copy_open_snapshot(struct mirror *m)
+{
+    uint64_t lsn = 0;
+    const int err = create_snapshot(m, 0, &lsn);
+
+    return err != 0 ? err : move_to(m, lsn);
 }
 
 static bool is_listed_as(const struct source *source, const struct definition *definition)
@@ -82,123 +241,247 @@ int copy_lock_table(struct mirror *m, uint32_t oid, struct definition **definiti
     return err;
 }
 
-static int produce(void *data, struct buf *out, uint64_t *rows)
+/* Loads what the table's copy lacks from the snapshot, which makes the staging table exact. */
+static int load_from_snapshot(struct mirror *m, struct mirror_table *table)
 {
-    struct copy *copy = data;
-    struct mirror *m = copy->m;
-    const struct definition *d = copy->definition;
-    struct pg_tuple *row = &m->message.after;
-    struct slice line;
-    const int err = *m->stopping ? tg_fail(&m->msg, TG_CANCELED, "interrupted")
-                                 : source_copy_next(&m->snapshot, &line, row, &copy->scratch);
+    const bool has_ranges = table->staging != NULL && table->staging->is_read;
+    struct definition *d;
+    int err = copy_lock_table(m, table->oid, &d);
 
-    if (err == TG_DATA_QUALITY)
-        return tg_wrap(&m->msg, err, "could not copy table %s", d->name);
-    if (err != 0 || line.len == 0)
-        return err;
-    /* A load must not take the first value for a byte order mark or the start of a compressed file. */
-    if ((*rows)++ == 0)
-        buf_append_str(out, "skipped\n");
-    m->copied_bytes += line.len;
-    if (copy->rows++ % 256 == 0)
-        progress_bar_show(&m->bar, m->copied_bytes);
-    return definition_append_copy_line(d, line, row, out, &copy->table->invalid_count, &m->msg);
-}
-
-static int load_rows(struct copy *copy, const char *name, bool overwrites)
-{
-    struct mirror *m = copy->m;
-    char headers[96];
-    int err = position_begin(m);
-
-    snprintf(headers, sizeof headers, "format: postgres_text\r\nskip_lines: 1\r\noverwrite: %s\r\n",
-             overwrites ? "true" : "false");
-    if (err == 0 && (err = source_copy_start(&m->snapshot, copy->definition)) == 0)
-        err = target_load(&m->target, name, headers, produce, copy);
-    progress_bar_erase(&m->bar);
+    if (err == 0 && (d == NULL || strcmp(d->text, table->wait.listed) != 0))
+        err = tg_fail(&m->msg, TG_STALE, "its definition has changed");
+    if (err == 0 && !has_ranges) {
+        copy_state_reset(table);
+        err = staging_create(m, table, d->text);
+    }
+    definition_free(d);
+    if (err == 0 && (err = position_begin(m)) == 0 && (err = range_load_rest(m, table)) == 0)
+        table->staging->read_lsn = m->lsn;
+    else if (!has_ranges)
+        copy_state_reset(table);
     return err;
 }
 
-/* If there is an old table, readers see it until the new one is complete. */
-static int load_new_table(struct copy *copy, struct mirror_table *table)
+static bool wants_snapshot(const struct mirror_table *table)
 {
-    struct mirror *m = copy->m;
-    const bool replaces = target_find(&m->target, table->name).version > 0;
-    char staging[NAME_BYTES];
-    const char *name = replaces ? staging : table->name;
-    struct buf text = BUF_INIT;
+    return is_ready(table) && mirror_table_needs_snapshot(table) && has_unread_rows(table);
+}
+
+/* The stream stops while a snapshot is created. So that begins only when the transactions that ran at
+ * first have ended, and is given up if a later one is slow too. */
+static int copy_in_snapshot(struct mirror *m)
+{
+    const unsigned wait_ms = (unsigned)SNAPSHOT_WAIT_MS
+                             << MIN(m->turn.snapshot_failures, SNAPSHOT_DOUBLINGS_MAX);
+    struct mirror_table *first = m->tables;
+    uint64_t lsn = 0;
+
+    while (first != NULL && !(wants_snapshot(first) && may_read(first)))
+        first = first->hh.next;
+    if (first == NULL)
+        return 0;
+    FOR_EACH_TABLE (table, m)
+        table->wait.knows_writers &= !wants_snapshot(table); /* for the next attempt, if any */
+    int err = create_snapshot(m, wait_ms, &lsn);
+    if (err != 0) {
+        source_close(&m->snapshot);
+        m->turn.snapshot_failures++;
+        return note_failure(m, first, tg_wrap(&m->msg, err, "could not take a snapshot"));
+    }
+    m->turn.snapshot_failures = 0;
+    err = move_to(m, lsn);
+    FOR_EACH_TABLE (table, m) {
+        if (err != 0 || !wants_snapshot(table))
+            continue;
+        const int failure = load_from_snapshot(m, table);
+        err = failure == 0 ? commit_read(m, table) : note_failure(m, table, failure);
+        if (failure != 0 && failure != TG_STALE) /* the connection may be lost, or within a COPY */
+            break;
+    }
+    source_close(&m->snapshot);
+    return err;
+}
+
+/* ---- Ranges ---- */
+
+static bool needs_start_lsn(const struct mirror_table *table)
+{
+    return may_read(table) && table->staging == NULL && table->wait.start_lsn == 0;
+}
+
+/* Sets start_lsn of the tables whose earlier writers have ended. If no table needs the backlog, skips
+ * that instead of reading it. */
+static int choose_starts(struct mirror *m)
+{
+    const bool skips = m->stream.conn == NULL && !position_has_followers(m);
+    bool is_needed = skips;
+    uint64_t lsn = 0;
+    int err;
+
+    FOR_EACH_TABLE (table, m)
+        is_needed |= needs_start_lsn(table);
+    if (!is_needed)
+        return 0;
+    if ((err = source_current_lsn(&m->catalog, &lsn)) != 0 || (err = position_stamp(m)) != 0)
+        return err;
+    FOR_EACH_TABLE (table, m)
+        if (needs_start_lsn(table))
+            table->wait.start_lsn = lsn;
+    return skips ? skip_to(m, lsn) : 0;
+}
+
+/* Whether the open stream may lack something for a table that begins to follow it. Before the releases
+ * 15.13, 16.9 and 17.5, a transaction that spans the publishing of a table can make the server omit
+ * that table's changes for the rest of the connection. */
+static bool needs_new_stream(const struct mirror *m, const struct mirror_table *table)
+{
+    const int version = PQserverVersion(m->catalog.conn);
+    const bool may_omit = version < 150013 || (version >= 160000 && version < 160009) ||
+                          (version >= 170000 && version < 170005);
+
+    return m->received.first_lsn < table->wait.start_lsn &&
+           (may_omit || m->received.lacks_relation);
+}
+
+/* Copies the table's next range, after creating its staging table if this is the first. */
+static int copy_range(struct mirror *m, struct mirror_table *table)
+{
+    int err;
+
+    if (table->staging == NULL) {
+        if (needs_new_stream(m, table))
+            source_close(&m->stream);
+        if ((err = staging_create(m, table, table->wait.listed)) != 0)
+            return note_failure(m, table, err);
+        if ((err = writers_update(m)) != 0 || !may_read(table))
+            return err != 0 ? err : position_commit(m);
+    }
+    struct staging *staging = table->staging;
+    if (staging->rereads >= REREADS_MAX) {
+        use_snapshot(table, "rows with large values keep changing their keys");
+        return 0;
+    }
+    if ((err = position_begin(m)) != 0)
+        return err;
+    if ((err = range_load_next(m, table)) == TG_UNSUPPORTED)
+        use_snapshot(table, m->msg.text);
+    else if (err == TG_CONFLICT)
+        position_mark(table, TABLE_COPYING, m->msg.text);
+    if (err != 0)
+        return note_failure(m, table, err == TG_UNSUPPORTED || err == TG_CONFLICT ? TG_STALE : err);
+    if (staging->is_read && (err = source_current_lsn(&m->catalog, &staging->read_lsn)) != 0)
+        return err;
+    return commit_read(m, table);
+}
+
+static bool wants_range(const struct mirror *m, const struct mirror_table *table)
+{
+    const uint64_t start_lsn = table->wait.start_lsn;
+
+    return may_read(table) && has_unread_rows(table) && !mirror_table_needs_snapshot(table) &&
+           (table->staging != NULL || (start_lsn != 0 && m->lsn >= start_lsn));
+}
+
+/* PostgreSQL's estimate is 0 until it has analyzed the table. */
+static uint64_t known_bytes(const struct mirror_table *table)
+{
+    return MAX(table->bytes, table->staging != NULL ? table->staging->bytes : 0);
+}
+
+/* Gives each table one range while the turn lasts, the smallest first. So a small table does not wait
+ * for a large one, and large ones do not all take space twice at the same time. */
+static int copy_ranges(struct mirror *m)
+{
+    const uint64_t started_ms = mirror_now_ms();
     int err = 0;
 
-    reconcile_staging_name(table, staging);
-    definition_print(copy->definition, table->bytes, m->keeps_instants, &text);
-    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
-    if (target_find(&m->target, name).id != 0)
-        err = target_sql(&m->target, "DROP TABLE", name, "", NULL);
-    if (err == 0 &&
-        (err = target_sql(&m->target, "CREATE TABLE", name, buf_cstr(&text), NULL)) == 0)
-        err = target_list(&m->target);
-    buf_close(&text);
-    if (err != 0)
-        return err;
-    const uint64_t id = target_find(&m->target, name).id;
-    if ((err = load_rows(copy, name, false)) == 0 && replaces && (err = position_commit(m)) == 0) {
-        buf_append_str(&text, "REPLACE WITH TABLE ");
-        ascii_backquote(staging, &text);
-        buf_append_str(&text, " PROPERTIES ('swap' = 'false')");
-        TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
-        err = target_sql(&m->target, "ALTER TABLE", table->name, buf_cstr(&text), NULL);
-        buf_close(&text);
-        if (err == 0)
-            log_warn(
-                "mirror",
-                "table %s was replaced by a new one, which an export of the database writes to "
-                "a new folder; find it through the catalog or _tidegate/set.json",
-                table->name);
+    FOR_EACH_TABLE (table, m)
+        table->wait.had_turn = false;
+    while (err == 0 && mirror_now_ms() - started_ms < TURN_MS) {
+        struct mirror_table *next = NULL;
+
+        FOR_EACH_TABLE (table, m)
+            if (!table->wait.had_turn && wants_range(m, table) &&
+                (next == NULL || known_bytes(table) < known_bytes(next)))
+                next = table;
+        if (next == NULL)
+            break;
+        next->wait.had_turn = true;
+        err = copy_range(m, next);
     }
-    table->id = id;
-    table->version = 0;
     return err;
 }
 
-/* A new table is committed at once, so that a first copy resumes after it. Overwritten ones share a
- * transaction, so that after a lost slot they go from one state of the source to another. */
-static int copy_table(struct mirror *m, struct mirror_table *table)
+/* ---- Turns ---- */
+
+/* Runs the last steps of the copies that are exact, and records them in one commit. */
+static int finish_copies(struct mirror *m)
 {
-    struct copy copy = {.m = m, .table = table};
-    int err = copy_lock_table(m, table->oid, &copy.definition);
+    const uint64_t started_ms = mirror_now_ms();
+    bool has_finished = false;
 
-    if (copy.definition == NULL)
-        return err;
-    const bool overwrites = table->id != 0 && reconcile_columns(m, table, copy.definition) == 0;
-    err = overwrites ? load_rows(&copy, table->name, true) : load_new_table(&copy, table);
-    buf_close(&copy.scratch);
-    definition_free(table->definition);
-    table->definition = copy.definition;
-    table->version++;
-    position_mark(table, TABLE_CURRENT, "");
-    if (err == 0 && !overwrites && (err = position_commit(m)) == 0)
-        m->has_progressed = true;
-    if (err == 0)
-        log_info("mirror", "copied table %s: %" PRIu64 " rows", table->name, copy.rows);
-    return err;
+    FOR_EACH_TABLE (table, m) {
+        if (!is_ready(table) || table->staging == NULL || !copy_state_is_exact(table, m->lsn))
+            continue;
+        int err = staging_prepare(m, table);
+        if (err == 0 && table->is_unsaved && (err = position_commit(m)) != 0)
+            return err;
+        if (err != 0 || (err = staging_finish(m, table)) != 0)
+            return note_failure(m, table, err);
+        note_success(m, table);
+        has_finished = true;
+        if (mirror_now_ms() - started_ms >= TURN_MS)
+            break;
+    }
+    return has_finished ? position_commit(m) : 0;
 }
 
-int copy_tables(struct mirror *m)
+static void start_progress_bar(struct mirror *m)
 {
     uint64_t bytes = 0;
-    int err = copy_open_snapshot(m);
 
-    if (err == 0)
-        err = position_stamp(m);
     FOR_EACH_TABLE (table, m)
-        bytes += table->state == TABLE_COPYING ? table->bytes : 0;
+        if (table->state == TABLE_COPYING)
+            bytes += known_bytes(table) - (table->staging != NULL ? table->staging->bytes : 0);
     progress_bar_init(&m->bar, bytes, false);
     m->copied_bytes = 0;
-    for (int exists = 0; exists <= 1; exists++)
-        FOR_EACH_TABLE (table, m)
-            if (err == 0 && table->state == TABLE_COPYING && !table->is_leaving &&
-                (table->id != 0) == exists)
-                err = copy_table(m, table);
-    source_close(&m->snapshot);
-    return err == 0 && m->target.txn[0] != '\0' ? position_commit(m) : err;
+}
+
+static bool awaits_position(const struct mirror *m, const struct mirror_table *table)
+{
+    return m->lsn < (table->staging != NULL ? table->staging->read_lsn : table->wait.start_lsn);
+}
+
+static int take_turn(struct mirror *m)
+{
+    int err;
+
+    if (m->turn.ended_ms == 0)
+        start_progress_bar(m);
+    m->turn.has_work = false;
+    if ((err = writers_update(m)) != 0 || (err = choose_starts(m)) != 0 ||
+        (err = copy_ranges(m)) != 0 || (err = copy_in_snapshot(m)) != 0 ||
+        (err = finish_copies(m)) != 0)
+        return err;
+    FOR_EACH_TABLE (table, m) {
+        report_writers(table);
+        m->turn.has_work |= awaits_position(m, table);
+    }
+    err = source_query(&m->catalog, "SELECT pg_current_wal_flush_lsn()");
+    m->turn.lsn = source_parse_lsn(source_text(&m->catalog, 0));
+    m->turn.ended_ms = mirror_now_ms();
+    return err;
+}
+
+int copy_step(struct mirror *m)
+{
+    const bool is_due =
+        m->received.lsn >= m->turn.lsn || mirror_now_ms() - m->turn.ended_ms >= STREAM_MS_MAX;
+    const int err = is_due && position_count(m, TABLE_COPYING) > 0 ? take_turn(m) : 0;
+
+    if (position_count(m, TABLE_COPYING) == 0) {
+        source_close(&m->ranges);
+        m->turn = (struct copy_turn){0};
+    }
+    return err != 0 ? err : staging_sweep(m);
 }

@@ -145,6 +145,16 @@ void definition_free(struct definition *definition)
     free(definition);
 }
 
+const struct source_column *definition_key_column(const struct definition *d, uint32_t place)
+{
+    uint32_t i = 0;
+
+    while (i < d->count && d->columns[i].key != place)
+        i++;
+    TG_CHECK(i < d->count);
+    return &d->columns[i];
+}
+
 /* ---- Values ---- */
 
 enum { EXCERPT_BYTES = 48 }; /* of a value in a message */
@@ -534,7 +544,7 @@ static void print_key(const struct definition *d, struct buf *out)
 }
 
 void definition_print(const struct definition *d, uint64_t bytes, bool keeps_instants,
-                      struct buf *out)
+                      bool is_exported, struct buf *out)
 {
     const unsigned buckets = (unsigned)MIN(1 + bytes / BUCKET_BYTES, FIRST_BUCKETS_MAX);
 
@@ -542,13 +552,19 @@ void definition_print(const struct definition *d, uint64_t bytes, bool keeps_ins
         print_column(i > 0 ? ", " : "(", &d->columns[i], keeps_instants, out);
     if (d->key_count == 0) {
         buf_printf(out, ") DUPLICATE KEY() DISTRIBUTED BY RANDOM BUCKETS %u", buckets);
-        buf_append_str(out, keeps_instants ? " PROPERTIES (" CLIENT_TABLE_IN_UTC ")" : "");
-        return;
+    } else {
+        buf_append_str(out, ") UNIQUE KEY(");
+        print_key(d, out);
+        buf_append_str(out, ") DISTRIBUTED BY HASH(");
+        print_key(d, out);
+        buf_printf(out, ") BUCKETS %u", buckets);
     }
-    buf_append_str(out, ") UNIQUE KEY(");
-    print_key(d, out);
-    buf_append_str(out, ") DISTRIBUTED BY HASH(");
-    print_key(d, out);
-    buf_printf(out, ") BUCKETS %u PROPERTIES ('enable_unique_key_merge_on_write' = 'true'%s)",
-               buckets, keeps_instants ? ", " CLIENT_TABLE_IN_UTC : "");
+    const char *const properties[] = {
+        d->key_count > 0 ? "'enable_unique_key_merge_on_write' = 'true'" : NULL,
+        keeps_instants ? CLIENT_TABLE_IN_UTC : NULL, is_exported ? NULL : "'export' = 'false'"};
+    unsigned count = 0;
+    for (size_t i = 0; i < sizeof properties / sizeof properties[0]; i++)
+        if (properties[i] != NULL)
+            buf_printf(out, "%s%s", count++ > 0 ? ", " : " PROPERTIES (", properties[i]);
+    buf_append_str(out, count > 0 ? ")" : "");
 }

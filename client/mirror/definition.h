@@ -39,6 +39,8 @@ struct definition {
 /* Returns NULL if the text is malformed. */
 struct definition *definition_parse(const char *text);
 void definition_free(struct definition *definition); /* accepts NULL */
+/* The column at a place of the key, from 1 to key_count. */
+const struct source_column *definition_key_column(const struct definition *d, uint32_t place);
 
 /* Why the stream cannot take the rows from one definition to the other, or NULL if it can. That assumes
  * that the partitions which only `to` has were empty when they were added, and that the changes
@@ -50,7 +52,7 @@ bool definition_print_changes(const struct definition *from, const struct defini
                               bool keeps_instants, struct buf *out);
 /* Appends what follows the name in CREATE TABLE. `bytes` is the size of the table. */
 void definition_print(const struct definition *definition, uint64_t bytes, bool keeps_instants,
-                      struct buf *out);
+                      bool is_exported, struct buf *out);
 
 /* Sets places[i] to the place of column i in the tuples that follow a RELATION message, or to -1 if
  * they are older than the column. The message may be as old as `earlier`, if that is not NULL.

@@ -12,6 +12,7 @@
 #include "client/mirror/publication.h"
 #include "client/mirror/selection.h"
 #include "client/mirror/session_watch.h"
+#include "client/mirror/staging.h"
 #include "client/mirror/stop.h"
 #include "common/base/checksum.h"
 #include "common/base/crash.h"
@@ -79,7 +80,7 @@ static int choose_settings(const struct command *command, struct mirror *m)
     if (m->source_id[0] != '\0' && named != NULL && strcmp(named, m->settings[SETTING_SLOT]) != 0)
         return tg_fail(&m->msg, TG_INVALID,
                        "database %s uses slot %s; omit --slot, or remove that slot with --drop "
-                       "first, after which all tables are replaced and lose their history",
+                       "first, after which all tables are copied again",
                        db, m->settings[SETTING_SLOT]);
     for (int i = 0; i < SETTING_COUNT; i++) {
         const char *fallback =
@@ -188,7 +189,12 @@ static int drop(struct mirror *m)
         printf("the source has no slot %s\n", slot);
     if (!publication.is_own && publication.version != 0)
         printf("publication %s stays; its owner can drop it\n", publication.name);
-    if (m->position.id == 0 || (err = position_take(m)) != 0)
+    if (m->position.id == 0 || (err = position_take(m)) != 0 || (err = staging_recover(m)) != 0)
+        return err;
+    FOR_EACH_TABLE (table, m)
+        if (table->staging != NULL)
+            position_mark(table, TABLE_COPYING, "the mirror was dropped during its copy");
+    if ((err = staging_sweep(m)) != 0)
         return err;
     /* A later source may be a dump of this one, in which only the present names find the columns. */
     if (column_rules_start(m, &(struct column_flags){0}) != 0)
@@ -210,11 +216,11 @@ static int identify_source(struct mirror *m, bool *is_continued)
         return err;
     snprintf(id, sizeof id, "%s/%s", source_text(&m->stream, 0), source_text(&m->catalog, 0));
     if (m->source_id[0] != '\0' && strcmp(id, m->source_id) != 0)
-        return tg_fail(&m->msg, TG_INVALID,
-                       "database %s mirrors another source; check the URL. To replace all its "
-                       "tables, which loses their history, first run with --drop, and with the old "
-                       "URL if that server still runs",
-                       m->target.db);
+        return tg_fail(
+            &m->msg, TG_INVALID,
+            "database %s mirrors another source; check the URL. To replace all its "
+            "rows, first run with --drop, and with the old URL if that server still runs",
+            m->target.db);
     const uint64_t timeline = strtoull(source_text(&m->stream, 1), NULL, 10);
     *is_continued = m->source_id[0] != '\0' && timeline >= m->timeline &&
                     m->lsn <= source_parse_lsn(source_text(&m->stream, 2));
@@ -223,9 +229,14 @@ static int identify_source(struct mirror *m, bool *is_continued)
         return err;
     if (*is_continued && (err = failover_enable(m)) != 0)
         return err;
-    if (m->source_id[0] == '\0') /* oids and numbers of columns may mean something else now */
-        FOR_EACH_TABLE (table, m)
+    if (m->source_id[0] == '\0') { /* oids and numbers of columns may mean something else now */
+        FOR_EACH_TABLE (table, m) {
             table->id = table->failed_hash = 0;
+            table->is_unsaved = true;
+        }
+        if ((err = position_match_names(m)) != 0)
+            return err;
+    }
     memcpy(m->source_id, id, sizeof id);
     m->timeline = timeline;
     source_close(&m->stream);
@@ -300,7 +311,7 @@ static int prepare_slot(struct command *command, struct mirror *m)
             return tg_fail(&m->msg, TG_INVALID,
                            "slot %s is lost; run the mirror to copy the tables again", slot);
         FOR_EACH_TABLE (table, m)
-            if (table->state != TABLE_SKIPPED)
+            if (table->state != TABLE_SKIPPED && table->state != TABLE_REMOVED)
                 position_mark(
                     table, TABLE_COPYING,
                     "the slot was lost, or the source was restored, or its publication altered");
@@ -334,19 +345,18 @@ static int follow(struct command *command, struct mirror *m)
 
     if (err == 0)
         err = reconcile_tables(m);
-    while (err == 0) {
+    while (err == 0 && (err = copy_step(m)) == 0) {
         FOR_EACH_TABLE (table, m)
             end = MAX(end, table->altered_lsn);
         if (position_count(m, TABLE_COPYING) > 0) {
-            if ((err = position_commit(m)) == 0) /* the snapshot may take long */
-                err = copy_tables(m);
+            err = stream_step(m, UINT64_MAX);
         } else if (command->location != NULL) {
             err = cli_export_database(command->client, m->target.db, command->location,
                                       &command->properties, &m->msg);
             if (err == 0)
                 command->location = NULL;
         } else if (m->lsn < end) {
-            err = stream_follow(m, end);
+            err = stream_step(m, end);
         } else {
             log_info("mirror", "caught up lsn=" LSN_FORMAT, LSN_PARTS(m->lsn));
             break;
@@ -390,7 +400,8 @@ static int attempt(struct command *command, struct mirror *m)
         (err = source_check(&m->catalog, is_first)) != 0)
         return err;
     /* The rules are read again, since another mirror may have extended them before it made way. */
-    if ((err = position_take(m)) != 0 || (err = column_rules_start(m, &command->columns)) != 0 ||
+    if ((err = position_take(m)) != 0 || (err = staging_recover(m)) != 0 ||
+        (err = column_rules_start(m, &command->columns)) != 0 ||
         (err = selection_follow(m, &(bool){false})) != 0 ||
         (err = stop_retry(m, command->retry)) != 0 || (err = prepare_slot(command, m)) != 0)
         return err;
@@ -405,6 +416,7 @@ static void close_mirror(struct mirror *m)
     json_doc_close(m->target.listing);
     source_close(&m->stream);
     source_close(&m->snapshot);
+    source_close(&m->ranges);
     source_close(&m->catalog);
     position_clear(m);
     for (int i = 0; i < SETTING_COUNT; i++)

@@ -13,10 +13,12 @@
 #include <signal.h>
 
 #include "client/cli/progress_bar.h"
+#include "client/mirror/copy_state.h"
 #include "client/mirror/source.h"
 #include "client/mirror/spool.h"
 #include "client/mirror/stamp.h"
 #include "client/mirror/target.h"
+#include "common/base/clock.h"
 #include "common/base/hash.h"
 #include "common/types/ids.h"
 
@@ -26,7 +28,7 @@
 enum { MIRROR_TABLES_MAX = 1000 }; /* one transaction must be able to load them all */
 
 enum table_state {
-    TABLE_COPYING,  /* awaits a copy; its changes are ignored */
+    TABLE_COPYING,  /* its changes go to its staging table, and are ignored without one */
     TABLE_SKIPPED,  /* has stopped, or was never mirrored; see `reason` */
     TABLE_ALTERING, /* gets its changes, but has later columns or an earlier name */
     TABLE_CURRENT,
@@ -51,6 +53,12 @@ struct mirror_table {
     char note[TG_ERRMSG_MAX]; /* LISTED_NOTE, which is saved as the reason of a current table */
     uint64_t listed_hash;     /* of its definition in the source */
     uint64_t failed_hash;     /* that hash at position_stop(); 0 after position_mark() */
+
+    /* If this is not NULL, `id`, `version` and `definition` describe the staging table. */
+    struct staging *staging;
+    struct copy_wait wait;
+    uint64_t
+        own_id; /* of the table that the mirror gave the name, even if that was changed since */
 
     uint64_t id, version; /* in Tidegate; id is 0 if the table is not as the mirror left it */
     struct definition *definition; /* of the table in Tidegate; NULL before the first copy */
@@ -86,19 +94,39 @@ struct mirror_freshness {
     uint64_t renewed_ms;
 };
 
+/* What the open stream has delivered. Batches without changes may not have been committed. */
+struct stream_progress {
+    uint64_t first_lsn; /* the position when it was opened */
+    uint64_t lsn;       /* all commits before it have been received */
+    struct source_commit last;
+    uint64_t apply_ms;   /* that the last batch took */
+    bool lacks_relation; /* it has sent a RELATION message that no table has kept */
+};
+
+/* The copies and the stream take turns. Zero while no table is copied. */
+struct copy_turn {
+    uint64_t ended_ms; /* of the copies' last turn */
+    uint64_t lsn;      /* the end of the WAL at that time, to which the stream catches up */
+    bool has_work;     /* so a batch ends and commits as soon as it reaches `lsn` */
+    unsigned snapshot_failures; /* in a row */
+};
+
 struct mirror {
     const char *url;
     char *settings[SETTING_COUNT];
     char *accepted_tables; /* the --tables that was saved for this source, or "" */
     bool is_brief;         /* it will exit by itself, so a running mirror makes way for it */
     const volatile sig_atomic_t *stopping;
-    struct source catalog, stream, snapshot;
+    struct source catalog, stream, snapshot, ranges;
+    struct stream_progress received;
+    struct copy_turn turn;
     struct target target;
     struct mirror_freshness freshness;
     struct mirror_table *tables; /* by oid */
     struct stop_refusals *refusals;
 
     struct target_table position; /* the position table, as this process left it */
+    bool has_copy_columns;        /* its last writer has maintained those of copy_state.h */
     uint64_t lsn; /* 0 if there is no usable slot: one is created, and all tables are copied */
     struct source_commit last; /* the stream has no other between it and `lsn` */
     char source_id[64];        /* of the cluster and the database */
@@ -133,7 +161,37 @@ struct mirror {
 
 static inline bool mirror_table_follows(const struct mirror_table *table)
 {
-    return table->state == TABLE_CURRENT || table->state == TABLE_ALTERING;
+    return table->state == TABLE_CURRENT || table->state == TABLE_ALTERING ||
+           table->staging != NULL;
+}
+
+/* Whether the table, or its staging table, waits for the position to reach altered_lsn. */
+static inline bool mirror_table_is_altering(const struct mirror_table *table)
+{
+    return table->state == TABLE_ALTERING || table->earlier != NULL;
+}
+
+/* The name of the table in Tidegate that gets the table's changes. */
+static inline const char *mirror_table_destination(const struct mirror_table *table)
+{
+    return table->staging != NULL ? table->staging->name : table->name;
+}
+
+/* Whether a copy has ever taken the table's name. Until then, a table of that name is someone else's. */
+static inline bool mirror_table_has_original(const struct mirror_table *table)
+{
+    return table->own_id != 0 || copy_state_original(table).definition != NULL;
+}
+
+/* Whether the table's copy cannot be read in ranges. */
+static inline bool mirror_table_needs_snapshot(const struct mirror_table *table)
+{
+    return table->staging != NULL ? table->staging->needs_snapshot : !table->wait.has_key;
+}
+
+static inline uint64_t mirror_now_ms(void)
+{
+    return clock_monotonic_ms(clock_system());
 }
 
 /* Whether the stream may name former partitions of the table that have a left-out column. */
@@ -153,12 +211,17 @@ static inline bool mirror_table_needs_backlog(const struct mirror_table *table)
 
 struct mirror_table *position_find(const struct mirror *m, uint32_t oid);
 struct mirror_table *position_add(struct mirror *m, uint32_t oid, const char *name);
+/* A table with a staging table stays TABLE_COPYING if `state` is TABLE_ALTERING or TABLE_CURRENT,
+ * which then refer to the staging table. Any other state abandons the copy. */
 void position_mark(struct mirror_table *table, enum table_state state, const char *reason);
 /* Stops a table after an error that concerns only that table, and logs `reason`, which says what
  * to do. The table keeps its rows, and is not read again until something about it changes or the user
  * asks. The caller aborts any transaction with a part of the failed load, and then commits. */
 void position_stop(struct mirror_table *table, const char *reason);
 unsigned position_count(const struct mirror *m, enum table_state state);
+bool position_has_followers(const struct mirror *m);
+/* For a new source: gives each table the oid that the source's table of its name has. */
+int position_match_names(struct mirror *m);
 void position_clear_changes(struct mirror_table *table);
 void position_clear(struct mirror *m);
 /* Reads the position table, if it exists. Keeps the slot and the tables of m->settings if they are set. */
@@ -198,8 +261,6 @@ int reconcile_tables(struct mirror *m);
 bool reconcile_is_due(const struct mirror *m);
 /* Gives the table in Tidegate the columns of `to`. TG_REFUSED if ALTER TABLE cannot. */
 int reconcile_columns(struct mirror *m, struct mirror_table *table, const struct definition *to);
-/* The name under which a replacement for the table is loaded. */
-void reconcile_staging_name(const struct mirror_table *table, char name[NAME_BYTES]);
 
 /* ---- changes.c ---- */
 
@@ -208,8 +269,10 @@ int changes_load(struct mirror *m, struct mirror_table *table);
 
 /* ---- stream.c ---- */
 
-/* Applies the commits before `end`, and no other. Unless a snapshot is open, it returns early when a
- * table needs a copy. TG_STALE at a change that PostgreSQL cannot send. */
+/* Applies one batch of the commits before `end`. Opens m->stream if it is closed, and closes it at
+ * `end`. TG_STALE at a change that PostgreSQL cannot send. */
+int stream_step(struct mirror *m, uint64_t end);
+/* Repeats that until the position is `end`. */
 int stream_follow(struct mirror *m, uint64_t end);
 
 /* ---- copy.c ---- */
@@ -219,8 +282,8 @@ int copy_open_snapshot(struct mirror *m);
 /* Locks a table until the next call, and returns its definition, which the caller frees. That is NULL if
  * the snapshot can no longer read the table. */
 int copy_lock_table(struct mirror *m, uint32_t oid, struct definition **definition);
-/* Copies the tables that await it. Those with concurrent DDL need another call. */
-int copy_tables(struct mirror *m);
+/* Advances the copies for about a second, if it is their turn. Call it before each batch. */
+int copy_step(struct mirror *m);
 
 /* ---- verify.c ---- */
 

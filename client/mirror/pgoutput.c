@@ -99,7 +99,7 @@ int pgoutput_decode(struct slice bytes, struct pg_message *message)
     case PG_BEGIN:
         message->lsn = cursor_u64be(&in);
         message->commit_us = cursor_u64be(&in);
-        cursor_bytes(&in, 4); /* transaction id */
+        message->xid = cursor_u32be(&in);
         break;
     case PG_COMMIT:
         cursor_bytes(&in, 1 + 8); /* flags, start of the record */

@@ -46,6 +46,7 @@ struct pg_message {
     /* BEGIN: the start of the commit record. COMMIT: its end. KEEPALIVE: the end of what was decoded. */
     uint64_t lsn;
     uint64_t sent_us, commit_us; /* by the server's clock, since the year 2000 */
+    uint32_t xid;                /* of BEGIN */
     uint32_t table;
     struct pg_tuple before, after;
     bool has_unchanged; /* in `after` */

@@ -14,10 +14,11 @@
 enum { VISIBLE_POLLS = 600, VISIBLE_POLL_US = 50000 };
 
 static const char *const STATES[] = {"copying", "skipped", "altering", "current", "removed"};
+#define COPY_COLUMNS "copy STRING, copy_definition STRING" /* which release 0.3 lacks */
 static const char COLUMNS[] =
     "(oid BIGINT NOT NULL, name STRING, state STRING, reason STRING, lsn STRING, lag_ms BIGINT, "
     "lag_bytes BIGINT, retained_bytes BIGINT, table_id BIGINT, table_version BIGINT, "
-    "definition STRING, earlier STRING, altered_lsn BIGINT) UNIQUE KEY(oid) "
+    "definition STRING, earlier STRING, altered_lsn BIGINT, " COPY_COLUMNS ") UNIQUE KEY(oid) "
     "DISTRIBUTED BY HASH(oid) BUCKETS 1 "
     "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')";
 
@@ -49,13 +50,18 @@ void position_clear_changes(struct mirror_table *table)
 void position_mark(struct mirror_table *table, enum table_state state, const char *reason)
 {
     const bool is_being_dropped = table->is_leaving && table->next_name[0] == '\0';
+    const bool keeps_copy =
+        table->staging != NULL && (state == TABLE_ALTERING || state == TABLE_CURRENT);
 
     if (state == TABLE_COPYING && mirror_table_follows(table) && !is_being_dropped)
         log_warn("mirror", "table %s needs a new copy: %s", table->name, reason);
-    table->state = state;
+    if (!keeps_copy) {
+        copy_state_reset(table);
+        table->state = state;
+        snprintf(table->reason, sizeof table->reason, "%s", reason);
+    }
     table->failed_hash = 0;
     table->is_unsaved = true;
-    snprintf(table->reason, sizeof table->reason, "%s", reason);
     if (state != TABLE_ALTERING) {
         definition_free(table->earlier);
         table->earlier = NULL;
@@ -89,6 +95,50 @@ unsigned position_count(const struct mirror *m, enum table_state state)
     return count;
 }
 
+bool position_has_followers(const struct mirror *m)
+{
+    FOR_EACH_TABLE (table, m)
+        if (mirror_table_follows(table))
+            return true;
+    return false;
+}
+
+/* Gives a table another oid. Its former oid goes to the table that had the new one, or else to a removed
+ * table, so that the next commit deletes that row. */
+static void change_oid(struct mirror *m, struct mirror_table *table, uint32_t oid)
+{
+    struct mirror_table *other = position_find(m, oid);
+
+    if (other == NULL)
+        position_mark(other = position_add(m, oid, ""), TABLE_REMOVED, "");
+    HASH_DEL(m->tables, table);
+    HASH_DEL(m->tables, other);
+    other->oid = table->oid;
+    table->oid = oid;
+    HASH_ADD(hh, m->tables, oid, sizeof oid, table);
+    HASH_ADD(hh, m->tables, oid, sizeof oid, other);
+    table->is_unsaved = other->is_unsaved = true;
+}
+
+int position_match_names(struct mirror *m)
+{
+    const int err =
+        source_query(&m->catalog, "%s",
+                     "SELECT min(oid), name FROM (" SQL_TABLES ") t WHERE is_selected GROUP BY 2");
+
+    for (int i = 0; err == 0 && i < PQntuples(m->catalog.result); i++) {
+        const uint32_t oid = (uint32_t)strtoul(PQgetvalue(m->catalog.result, i, 0), NULL, 10);
+        struct mirror_table *named = NULL;
+
+        FOR_EACH_TABLE (table, m)
+            if (table->own_id != 0 && strcmp(table->name, PQgetvalue(m->catalog.result, i, 1)) == 0)
+                named = table;
+        if (named != NULL && named->oid != oid)
+            change_oid(m, named, oid);
+    }
+    return err;
+}
+
 static void free_removed(struct mirror *m)
 {
     for (struct mirror_table *table = m->tables, *next; table != NULL; table = next) {
@@ -97,6 +147,8 @@ static void free_removed(struct mirror *m)
             continue;
         HASH_DEL(m->tables, table);
         definition_free(table->definition);
+        free(table->wait.listed);
+        m->received.lacks_relation |= table->relation.len > 0;
         buf_close(&table->relation);
         free(table);
     }
@@ -125,6 +177,7 @@ static void read_settings(struct mirror *m, const char *text)
     m->publication_version = client_json_uint(root, "publication_version");
     m->written_version = client_json_uint(root, "version");
     m->keeps_instants = client_json_str(root, "types", "")[0] != '\0';
+    m->has_copy_columns = client_json_uint(root, "copy_columns") != 0;
     m->last.lsn = client_json_uint(root, "commit_lsn");
     m->last.us = client_json_uint(root, "commit_us");
     for (int i = 0; i < SETTING_COUNT; i++) {
@@ -156,6 +209,7 @@ static bool read_row(void *data, const struct json_value *row)
     struct mirror_table *table = position_add(m, oid, client_json_str(row, "name", ""));
     table->definition = definition_parse(definition);
     table->id = table->definition != NULL ? client_json_uint(row, "table_id") : 0;
+    table->own_id = table->id;
     table->version = table->saved_version = client_json_uint(row, "table_version");
     if (table->id != 0 && strcmp(state, STATES[TABLE_CURRENT]) == 0) {
         table->state = TABLE_CURRENT;
@@ -163,10 +217,6 @@ static bool read_row(void *data, const struct json_value *row)
         return true;
     }
     const bool is_altering = table->id != 0 && strcmp(state, STATES[TABLE_ALTERING]) == 0;
-    if (is_altering) {
-        table->earlier = definition_parse(client_json_str(row, "earlier", ""));
-        table->altered_lsn = client_json_uint(row, "altered_lsn");
-    }
     if (strcmp(state, STATES[TABLE_SKIPPED]) == 0) {
         position_mark(table, TABLE_SKIPPED, reason);
         table->failed_hash = client_json_uint(row, "altered_lsn");
@@ -177,6 +227,11 @@ static bool read_row(void *data, const struct json_value *row)
     const char *name = target_name(&m->target, table->id);
     if (name != NULL)
         snprintf(table->name, sizeof table->name, "%s", name);
+    copy_state_read(table, row);
+    if (mirror_table_follows(table)) {
+        table->earlier = definition_parse(client_json_str(row, "earlier", ""));
+        table->altered_lsn = client_json_uint(row, "altered_lsn");
+    }
     return true;
 }
 
@@ -216,7 +271,11 @@ int position_take(struct mirror *m)
         return tg_fail(&m->msg, TG_INVALID,
                        "the cluster does not list the ids of tables; upgrade it to 0.3");
     target_abort(&m->target, next_label(m, label));
-    return 0;
+    if (m->has_copy_columns)
+        return 0;
+    err = target_sql(&m->target, "ALTER TABLE", POSITION_TABLE,
+                     "ADD COLUMN IF NOT EXISTS (" COPY_COLUMNS ")", NULL);
+    return err != 0 ? err : position_read(m);
 }
 
 int position_refresh(struct mirror *m)
@@ -272,6 +331,7 @@ static void print_database(const struct mirror *m, struct buf *out)
     json_member_uint(&writer, "stamp_us", m->stamp.us);
     json_member_uint(&writer, "publication_version", m->publication_version);
     json_member_uint(&writer, "version", m->position.version + 1);
+    json_member_uint(&writer, "copy_columns", 1);
     json_member_uint(&writer, "commit_lsn", m->last.lsn);
     json_member_uint(&writer, "commit_us", m->last.us);
     for (int i = 0; i < SETTING_COUNT; i++)
@@ -300,19 +360,21 @@ static int print_rows(void *data, struct buf *out, uint64_t *rows)
     FOR_EACH_TABLE (table, m) {
         if (!table->is_unsaved && table->version == table->saved_version)
             continue;
+        const struct stored_table original = copy_state_original(table);
         json_writer_init(&writer, out, 0);
         json_writer_object(&writer);
         json_member_uint(&writer, "oid", table->oid);
-        json_member_uint(&writer, "table_version", table->version);
+        json_member_uint(&writer, "table_version", original.version);
+        copy_state_print(table, &writer);
         if (table->is_unsaved) {
             json_member_uint(&writer, "__DORIS_DELETE_SIGN__", table->state == TABLE_REMOVED);
             json_member_str(&writer, "name", table->name);
             json_member_str(&writer, "state", STATES[table->state]);
             json_member_str(&writer, "reason",
                             table->state == TABLE_CURRENT ? table->note : table->reason);
-            json_member_uint(&writer, "table_id", table->id);
+            json_member_uint(&writer, "table_id", original.id);
             json_member_str(&writer, "definition",
-                            table->definition != NULL ? table->definition->text : "");
+                            original.definition != NULL ? original.definition->text : "");
             json_member_str(&writer, "earlier", table->earlier != NULL ? table->earlier->text : "");
             /* The hash shares a column, so that the table keeps the columns of release 0.3. */
             json_member_uint(&writer, "altered_lsn",

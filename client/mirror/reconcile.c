@@ -20,15 +20,9 @@ static uint32_t listed_oid(const PGresult *list, int row)
     return (uint32_t)strtoul(PQgetvalue(list, row, LISTED_OID), NULL, 10);
 }
 
-void reconcile_staging_name(const struct mirror_table *table, char name[NAME_BYTES])
-{
-    snprintf(name, NAME_BYTES, "%.48s_copy_%u", strlen(table->name) <= 48 ? table->name : "table",
-             table->oid);
-}
-
 static bool owns_name(const struct mirror_table *table)
 {
-    return table->state != TABLE_SKIPPED || table->definition != NULL;
+    return table->state != TABLE_SKIPPED || mirror_table_has_original(table);
 }
 
 /* Handles an error of DROP TABLE or RENAME. After a lasting refusal the table stops under its old name,
@@ -47,13 +41,11 @@ static int fail_to_leave(struct mirror *m, struct mirror_table *table, int err)
 
 static int remove_table(struct mirror *m, struct mirror_table *table)
 {
-    char staging[NAME_BYTES];
     int err = 0;
 
     log_info("mirror", "dropping table %s", table->name);
-    reconcile_staging_name(table, staging);
-    if (owns_name(table))
-        err = target_sql(&m->target, "DROP TABLE IF EXISTS", table->name, ",", staging);
+    if (mirror_table_has_original(table))
+        err = target_sql(&m->target, "DROP TABLE IF EXISTS", table->name, "", NULL);
     if (err != 0)
         return fail_to_leave(m, table, err);
     position_mark(table, TABLE_REMOVED, "");
@@ -101,9 +93,7 @@ static bool may_leave(const struct mirror *m, const struct mirror_table *table)
 {
     if (!table->is_leaving)
         return false;
-    const bool skips_backlog =
-        !mirror_table_needs_backlog(table) &&
-        position_count(m, TABLE_CURRENT) + position_count(m, TABLE_ALTERING) == 0;
+    const bool skips_backlog = !mirror_table_needs_backlog(table) && !position_has_followers(m);
     return (m->lsn >= table->altered_lsn || table->state == TABLE_SKIPPED || skips_backlog) &&
            !awaits_name(m, table);
 }
@@ -134,16 +124,19 @@ static int follow_name(struct mirror *m, struct mirror_table *table, const char 
     }
     if (err != 0 || !may_leave(m, table) || (table->is_unsaved && (err = position_commit(m)) != 0))
         return err;
-    if (name[0] == '\0' || table->id == 0 || target_find(&m->target, table->name).id != table->id ||
-        is_taken(m, name))
+    const uint64_t id = copy_state_original(table).id;
+    const bool is_first_copy = table->staging != NULL && !mirror_table_has_original(table);
+    const bool is_intact = id != 0 && target_find(&m->target, table->name).id == id;
+    if (name[0] == '\0' || !(is_intact || is_first_copy) || is_taken(m, name))
         return remove_table(m, table);
-    err = target_sql(&m->target, "ALTER TABLE", table->name, "RENAME TO", name);
+    if (is_intact)
+        err = target_sql(&m->target, "ALTER TABLE", table->name, "RENAME TO", name);
     if (err != 0)
         return fail_to_leave(m, table, err);
     snprintf(table->name, sizeof table->name, "%s", name);
     table->is_leaving = false;
     table->is_unsaved = true;
-    if (table->state == TABLE_ALTERING)
+    if (mirror_table_is_altering(table))
         position_mark(table, TABLE_CURRENT, "");
     return position_commit(m);
 }
@@ -159,8 +152,9 @@ int reconcile_columns(struct mirror *m, struct mirror_table *table, const struct
     for (size_t at = 0; err == 0 && at < clauses.len; table->version++) {
         const char *clause = (const char *)clauses.data + at;
 
-        if ((err = target_sql(&m->target, "ALTER TABLE", table->name, clause, NULL)) == 0)
-            log_info("mirror", "altered table %s: %s", table->name, clause);
+        if ((err = target_sql(&m->target, "ALTER TABLE", mirror_table_destination(table), clause,
+                              NULL)) == 0)
+            log_info("mirror", "altered table %s: %s", mirror_table_destination(table), clause);
         at += strlen(clause) + 1;
     }
     if (err != 0)
@@ -243,12 +237,14 @@ static int compare_table(struct mirror *m, const PGresult *list, int row)
         table->state = TABLE_SKIPPED;
     }
     table->bytes = strtoull(PQgetvalue(list, row, LISTED_BYTES), NULL, 10);
+    copy_state_note_listed(table,
+                           PQgetvalue(list, row, LISTED_IS_PUBLISHED)[0] == 't' ? text : NULL);
     if (!stop_admits(m, table, list, row))
         return 0;
     if (table->state == TABLE_SKIPPED) {
         if (find_leaving(m, name) != NULL || strcmp(table->name, name) != 0)
             return 0;
-        if (table->definition == NULL && is_taken(m, name)) {
+        if (!mirror_table_has_original(table) && is_taken(m, name)) {
             tg_fail(&m->msg, TG_EXISTS,
                     "the name %s.%s belongs to another table than %s; rename one of them, which "
                     "breaks the queries that use it, and run the mirror with --once",
@@ -297,6 +293,7 @@ static int compare_source(struct mirror *m)
     int err = list_tables(m, &list, &have_rules_changed);
     const uint64_t version = m->position.version;
 
+    source_close(&m->ranges); /* its session may have older settings */
     m->catalog_lsn = 0;
     m->is_reconciling = true;
     if (err == 0)
@@ -335,8 +332,13 @@ static int compare_target(struct mirror *m)
     if (err != 0)
         return err;
     FOR_EACH_TABLE (table, m) {
-        const struct target_table found = target_find(&m->target, table->name);
+        const struct target_table found = target_find(&m->target, mirror_table_destination(table));
 
+        if (table->staging != NULL && table->staging->original.id != 0 &&
+            table->staging->original.id != target_find(&m->target, table->name).id) {
+            table->staging->original.id = 0;
+            table->is_unsaved = true;
+        }
         if (table->id == 0 || (found.id == table->id && found.version == table->version))
             continue;
         table->id = 0;

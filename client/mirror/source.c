@@ -614,7 +614,7 @@ int source_check(struct source *source, bool is_first)
 
 /* ---- COPY ---- */
 
-int source_copy_start(struct source *source, const struct definition *d)
+int source_copy_start(struct source *source, const struct definition *d, const char *clauses)
 {
     struct buf list = BUF_INIT;
 
@@ -629,8 +629,8 @@ int source_copy_start(struct source *source, const struct definition *d)
         buf_append_str(&list, is_binary ? ", 'hex')" : "");
     }
     TG_CHECK_MEMORY(buf_cstr(&list) != NULL);
-    const int err = source_query(source, "COPY (SELECT %s FROM %s %s) TO STDOUT", list.data + 1,
-                                 d->is_partitioned ? "" : "ONLY", d->sql_name);
+    const int err = source_query(source, "COPY (SELECT %s FROM %s %s %s) TO STDOUT", list.data + 1,
+                                 d->is_partitioned ? "" : "ONLY", d->sql_name, clauses);
     buf_close(&list);
     return err;
 }

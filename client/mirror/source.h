@@ -177,7 +177,9 @@ void source_print_commands(const PGresult *list);
  * first start is also refused if the role may mirror no table, or if --as-null names a key. */
 int source_check(struct source *source, bool is_first);
 
-int source_copy_start(struct source *source, const struct definition *definition);
+/* Starts to read a table's rows. `clauses` follow its name in the SELECT. */
+int source_copy_start(struct source *source, const struct definition *definition,
+                      const char *clauses);
 /* Returns a row in COPY's text format, which is empty at the end. Both that and the decoded values, for
  * which `scratch` is used, are valid until the next call. Binary values start with 0x. */
 int source_copy_next(struct source *source, struct slice *line, struct pg_tuple *row,

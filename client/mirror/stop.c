@@ -129,7 +129,8 @@ int stop_judge(struct mirror *m, const struct mirror_table *table, int err)
     struct stop_refusal *refusal = &m->refusals->slots[table->oid % STOP_REFUSALS_SLOTS];
     const uint64_t now_ms = clock_monotonic_ms(clock_system());
 
-    if (err == 0 && refusal->oid == table->oid && mirror_table_follows(table))
+    if (err == 0 && refusal->oid == table->oid && mirror_table_follows(table) &&
+        table->wait.failures == 0)
         refusal->oid = 0;
     if (err != TG_REFUSED || m->msg.cause == CAUSE_NO_PRIVILEGE) /* on the whole database */
         return err;

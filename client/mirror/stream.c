@@ -6,7 +6,6 @@
 #include "client/mirror/column_rules.h"
 #include "client/mirror/mirror.h"
 #include "client/mirror/stop.h"
-#include "common/base/clock.h"
 #include "common/base/log.h"
 
 enum {
@@ -20,18 +19,15 @@ enum {
 
 struct batch {
     uint64_t end;
-    uint64_t lsn; /* all commits before it have been received */
+    uint64_t goal; /* at most `end`; the batch ends and commits once it is there */
+    uint64_t lsn;  /* all commits before it have been received */
     struct source_commit last;
     uint64_t apply_ms; /* that the previous batch took */
     size_t bytes;      /* in memory */
     bool in_transaction, has_changes, has_commit;
+    uint32_t xid;       /* of the present transaction */
     uint32_t announced; /* the table of the previous message, if that was a RELATION */
 };
-
-static uint64_t now_ms(void)
-{
-    return clock_monotonic_ms(clock_system());
-}
 
 static struct mirror_table *find_following(const struct mirror *m, uint32_t oid)
 {
@@ -61,10 +57,13 @@ static int add_change(struct mirror *m, struct batch *batch, struct slice bytes)
     const bool starts_partition = batch->announced != 0 && batch->announced != m->message.table;
     int err = starts_partition ? notice_partition(m, batch->announced) : 0;
 
+    m->received.lacks_relation |= table == NULL && position_find(m, m->message.table) == NULL;
     if (announced != NULL && announced != table)
         position_mark(announced, TABLE_COPYING, "it was a partition for a while");
     if (err != 0 || table == NULL)
         return err;
+    if (table->staging != NULL)
+        copy_state_note_writer(table, batch->xid);
     struct table_changes *changes = &table->changes;
     if (starts_partition)
         buf_append_u32le(&changes->partitions, batch->announced);
@@ -102,6 +101,7 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
             batch->lsn = MAX(batch->lsn, MIN(message->lsn, batch->end));
         return 0;
     case PG_BEGIN:
+        batch->xid = message->xid;
         batch->in_transaction = message->lsn < batch->end;
         if (!batch->in_transaction)
             batch->lsn = batch->end;
@@ -119,7 +119,9 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
             definition_has_partition(table->definition, message->table) &&
             !definition_is_identified(table->definition, message))
             position_mark(table, TABLE_COPYING, "a partition had another replica identity");
-        if ((table = find_following(m, message->table)) != NULL) {
+        /* The server does not repeat the message when a table begins to follow. */
+        table = position_find(m, message->table);
+        if (table != NULL) {
             buf_clear(&table->relation);
             buf_append(&table->relation, bytes.data, bytes.len);
             table->changes.has_relation = false;
@@ -129,10 +131,13 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
     case PG_TRUNCATE:
         cursor_init(&oids, message->truncated.data, message->truncated.len);
         while (cursor_left(&oids) > 0) {
-            if ((table = find_following(m, cursor_u32be(&oids))) != NULL) {
+            const uint32_t oid = cursor_u32be(&oids);
+
+            if ((table = find_following(m, oid)) != NULL) {
                 position_clear_changes(table);
                 batch->has_changes = table->changes.is_truncated = true;
             }
+            m->received.lacks_relation |= position_find(m, oid) == NULL;
         }
         break;
     case PG_INSERT:
@@ -171,8 +176,8 @@ static uint64_t batch_ms(const struct mirror *m, const struct batch *batch)
 
 static int receive_batch(struct mirror *m, struct batch *batch)
 {
-    const uint64_t started_ms = now_ms();
-    uint64_t asked_ms = started_ms;
+    const uint64_t started_ms = mirror_now_ms();
+    uint64_t asked_ms = 0;
 
     while (!*m->stopping) {
         struct slice bytes;
@@ -184,10 +189,10 @@ static int receive_batch(struct mirror *m, struct batch *batch)
             return err;
         if (batch->in_transaction)
             continue;
-        const uint64_t ms = now_ms();
-        if (batch->lsn >= batch->end || m->spill != NULL || ms - started_ms >= batch_ms(m, batch))
+        const uint64_t ms = mirror_now_ms();
+        if (batch->lsn >= batch->goal || m->spill != NULL || ms - started_ms >= batch_ms(m, batch))
             return 0;
-        if (ms - asked_ms >= BATCH_MS / 4 && batch->end != UINT64_MAX) {
+        if (ms - asked_ms >= BATCH_MS / 4 && batch->goal != UINT64_MAX) {
             asked_ms = ms;
             if ((err = source_confirm(&m->stream, m->lsn)) != 0)
                 return err;
@@ -231,8 +236,8 @@ static int load_batch(struct mirror *m)
 /* An idle position is saved before it is confirmed too, so a slot that is ahead always means a gap. */
 static int apply_batch(struct mirror *m, const struct batch *batch)
 {
-    bool is_due = batch->has_changes || batch->lsn >= batch->end ||
-                  (batch->lsn > m->lsn && now_ms() - m->saved_ms >= IDLE_SAVE_MS);
+    bool is_due = batch->has_changes || batch->lsn >= batch->goal ||
+                  (batch->lsn > m->lsn && mirror_now_ms() - m->saved_ms >= IDLE_SAVE_MS);
     int err;
 
     do
@@ -246,7 +251,7 @@ static int apply_batch(struct mirror *m, const struct batch *batch)
         position_clear_changes(table);
         if (table->is_leaving)
             is_due |= batch->lsn >= table->altered_lsn;
-        else if (table->state == TABLE_ALTERING && batch->lsn >= table->altered_lsn)
+        else if (mirror_table_is_altering(table) && batch->lsn >= table->altered_lsn)
             position_mark(table, TABLE_CURRENT, "");
         is_due |= table->is_unsaved;
     }
@@ -314,6 +319,7 @@ static int open_stream(struct mirror *m)
     uint64_t confirmed = 0;
     int err = start_replication(m, m->last.lsn, &confirmed);
 
+    m->received = (struct stream_progress){.first_lsn = m->lsn, .lsn = m->lsn, .last = m->last};
     if (err == 0 && MAX(confirmed, m->last.lsn) < m->lsn &&
         (err = check_history(m, confirmed)) == 0) {
         source_close(&m->stream);
@@ -322,38 +328,51 @@ static int open_stream(struct mirror *m)
     return err != 0 ? err : source_confirm(&m->stream, m->lsn);
 }
 
-int stream_follow(struct mirror *m, uint64_t end)
+int stream_step(struct mirror *m, uint64_t end)
 {
     const bool is_exact = m->snapshot.conn != NULL;
-    struct batch batch = {.lsn = m->lsn, .last = m->last};
-    int err = open_stream(m);
+    int err = m->stream.conn == NULL ? open_stream(m) : 0;
+    struct batch batch = {.end = end,
+                          .goal = end == UINT64_MAX && m->turn.has_work ? m->turn.lsn : end,
+                          .lsn = m->received.lsn,
+                          .last = m->received.last,
+                          .apply_ms = m->received.apply_ms};
 
-    while (err == 0 && m->lsn < end && (is_exact || position_count(m, TABLE_COPYING) == 0)) {
-        batch = (struct batch){
-            .end = end, .lsn = batch.lsn, .last = batch.last, .apply_ms = batch.apply_ms};
-        err = receive_batch(m, &batch);
-        const uint64_t received_ms = now_ms();
-        if (err == 0 && (err = reconcile_tables(m)) == 0)
-            err = apply_batch(m, &batch);
-        if (err == 0)
-            err = freshness_note_position(m, batch.lsn, received_ms);
-        batch.apply_ms = now_ms() - received_ms;
-        while (err == 0 && reconcile_is_due(m))
-            err = reconcile_tables(m);
-        if (m->spill != NULL)
-            fclose(m->spill);
-        m->spill = NULL;
-        m->has_progressed |=
-            err == 0 && !is_exact && (batch.has_changes || batch.lsn >= m->source_lsn);
-        if (err == 0 && (m->reported_ms == 0 || now_ms() - m->reported_ms >= REPORT_MS)) {
-            m->reported_ms = now_ms();
-            log_info("mirror",
-                     "following lsn=" LSN_FORMAT " lag_ms=%" PRIu64 " lag_bytes=%" PRIu64
-                     " retained_bytes=%" PRIu64,
-                     LSN_PARTS(batch.lsn), m->lag_ms, MAX(m->source_lsn, batch.lsn) - batch.lsn,
-                     m->retained_bytes);
-        }
+    if (err != 0)
+        return err;
+    err = receive_batch(m, &batch);
+    const uint64_t received_ms = mirror_now_ms();
+    if (err == 0 && (err = reconcile_tables(m)) == 0)
+        err = apply_batch(m, &batch);
+    if (err == 0)
+        err = freshness_note_position(m, batch.lsn, received_ms);
+    m->received.lsn = batch.lsn;
+    m->received.last = batch.last;
+    m->received.apply_ms = mirror_now_ms() - received_ms;
+    while (err == 0 && reconcile_is_due(m))
+        err = reconcile_tables(m);
+    if (m->spill != NULL)
+        fclose(m->spill);
+    m->spill = NULL;
+    m->has_progressed |= err == 0 && !is_exact && (batch.has_changes || batch.lsn >= m->source_lsn);
+    if (err == 0 && (m->reported_ms == 0 || mirror_now_ms() - m->reported_ms >= REPORT_MS)) {
+        m->reported_ms = mirror_now_ms();
+        log_info("mirror",
+                 "following lsn=" LSN_FORMAT " lag_ms=%" PRIu64 " lag_bytes=%" PRIu64
+                 " retained_bytes=%" PRIu64,
+                 LSN_PARTS(batch.lsn), m->lag_ms, MAX(m->source_lsn, batch.lsn) - batch.lsn,
+                 m->retained_bytes);
     }
-    source_close(&m->stream);
+    if (err != 0 || batch.lsn >= end) /* it may have begun the next transaction */
+        source_close(&m->stream);
+    return err;
+}
+
+int stream_follow(struct mirror *m, uint64_t end)
+{
+    int err = 0;
+
+    while (err == 0 && m->lsn < end)
+        err = stream_step(m, end);
     return err;
 }

@@ -34,6 +34,25 @@ int target_sql(struct target *t, const char *verb, const char *name, const char 
     return err != 0 ? tg_wrap(t->msg, err, "%s %s", verb, name != NULL ? name : t->db) : 0;
 }
 
+int target_describe(struct target *t, const char *name, struct buf *out)
+{
+    enum { FIELDS = 4 }; /* Field, Type, Null and Key */
+    const struct json_value *data;
+    struct buf text = BUF_INIT;
+
+    buf_append_str(&text, "DESCRIBE ");
+    ascii_backquote(name, &text);
+    const int err = client_sql(t->client, t->db, text_of(&text), &data, t->msg);
+    buf_close(&text);
+    if (err != 0)
+        return tg_wrap(t->msg, err, "DESCRIBE %s", name);
+    JSON_FOR_EACH (row, json_value_get(data, "data"))
+        for (size_t i = 0; i < MIN(json_value_count(row), FIELDS); i++)
+            json_value_print(json_value_at(row, i), out);
+    TG_CHECK_MEMORY(out->err == 0);
+    return 0;
+}
+
 int target_list(struct target *t)
 {
     const struct json_value *data;
@@ -52,10 +71,14 @@ int target_list(struct target *t)
     return err;
 }
 
+const struct json_value *target_tables(const struct target *t)
+{
+    return json_value_get(json_value_get(json_doc_root(t->listing), "data"), "tables");
+}
+
 struct target_table target_find(const struct target *t, const char *name)
 {
-    JSON_FOR_EACH (entry,
-                   json_value_get(json_value_get(json_doc_root(t->listing), "data"), "tables")) {
+    JSON_FOR_EACH (entry, target_tables(t)) {
         if (strcmp(client_json_str(entry, "table", ""), name) == 0)
             return (struct target_table){client_json_uint(entry, "id"),
                                          client_json_uint(entry, "version"),
@@ -66,8 +89,7 @@ struct target_table target_find(const struct target *t, const char *name)
 
 const char *target_name(const struct target *t, uint64_t id)
 {
-    JSON_FOR_EACH (entry,
-                   json_value_get(json_value_get(json_doc_root(t->listing), "data"), "tables")) {
+    JSON_FOR_EACH (entry, target_tables(t)) {
         if (client_json_uint(entry, "id") == id)
             return client_json_str(entry, "table", NULL);
     }

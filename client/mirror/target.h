@@ -22,8 +22,11 @@ struct target_table {
 /* Runs "VERB `name` REST `other`". A NULL name is the database; `other` may be NULL. */
 int target_sql(struct target *target, const char *verb, const char *name, const char *rest,
                const char *other);
+/* Appends a text that is equal for tables with the same names, types and key columns. */
+int target_describe(struct target *target, const char *name, struct buf *out);
 /* Fetches the list that target_find() searches. */
 int target_list(struct target *target);
+const struct json_value *target_tables(const struct target *target); /* that list's entries */
 struct target_table target_find(const struct target *target, const char *name);
 /* The name that the last listing has for a table, or NULL. Valid until the next listing. */
 const char *target_name(const struct target *target, uint64_t id);

@@ -49,7 +49,7 @@ static int compare(struct mirror *m, const struct mirror_table *table, bool *is_
     struct buf scratch = BUF_INIT;
     struct slice line;
     char route[96];
-    int err = source_copy_start(&m->snapshot, d);
+    int err = source_copy_start(&m->snapshot, d, "");
 
     while (err == 0 && (err = source_copy_next(&m->snapshot, &line, row, &scratch)) == 0 &&
            row->count == d->count)

@@ -265,7 +265,8 @@ static int fill(struct load_pipeline *pipeline, struct load_source *source, uint
     pipeline->result->read_ms += clock_monotonic_ms(pipeline->context->clock) - began;
     if (err == TG_CORRUPT) /* the client's bytes, not a node's */
         pipeline->result->err = TG_INVALID;
-    if (err != 0 || pipeline->request->system)
+    /* The rows of a statement come from a table, which may be larger than any request. */
+    if (err != 0 || pipeline->request->system || pipeline->options->is_sql)
         return err;
     return load_check_size(pipeline->context, pipeline->options,
                            *bytes > source->received ? *bytes : source->received, &pipeline->msg);
