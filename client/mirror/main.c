@@ -348,6 +348,7 @@ static int follow(struct command *command, struct mirror *m)
     while (err == 0 && (err = copy_step(m)) == 0) {
         FOR_EACH_TABLE (table, m)
             end = MAX(end, table->altered_lsn);
+        end = MAX(end, m->received.lsn);
         if (position_count(m, TABLE_COPYING) > 0) {
             err = stream_step(m, UINT64_MAX);
         } else if (command->location != NULL) {
