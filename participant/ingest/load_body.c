@@ -265,8 +265,10 @@ static int fill(struct load_pipeline *pipeline, struct load_source *source, uint
     pipeline->result->read_ms += clock_monotonic_ms(pipeline->context->clock) - began;
     if (err == TG_CORRUPT) /* the client's bytes, not a node's */
         pipeline->result->err = TG_INVALID;
-    /* The rows of a statement come from a table, which may be larger than any request. */
-    if (err != 0 || pipeline->request->system || pipeline->options->is_sql)
+    /* INSERT OVERWRITE cannot be divided, and copies tables that are larger than any request. */
+    const bool is_sql_overwrite =
+        pipeline->options->is_sql && pipeline->options->commit_options.overwrite;
+    if (err != 0 || pipeline->request->system || is_sql_overwrite)
         return err;
     return load_check_size(pipeline->context, pipeline->options,
                            *bytes > source->received ? *bytes : source->received, &pipeline->msg);

@@ -179,7 +179,9 @@ static bool set_options(struct row_sink *s)
     load->is_sql = !o->has_stored_keys; /* stored text may exceed its declared length */
     load->marks_copies = o->copied != NULL;
     load->max_filter_ratio = o->max_filter_ratio;
-    load->timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : ROW_SINK_TIMEOUT_MS;
+    const uint64_t default_ms =
+        o->overwrite ? LOAD_TIMEOUT_S_MAX * UINT64_C(1000) : ROW_SINK_TIMEOUT_MS;
+    load->timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : default_ms;
     return true;
 }
 
