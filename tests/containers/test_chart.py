@@ -181,6 +181,9 @@ def objects(*values):
         ("image.repository=registry.test:5000/tidegate:1.0", "move that to image.tag"),
         ("tls.existingSecret=my-tls", "tls.enabled is false"),
         ("tls.hosts={db.test}", "tls.enabled is false"),
+        ("mirrors.shop.database=shop", "existingSecret"),
+        ("mirrors.my_shop.existingSecret=s", "my_shop"),
+        ("mirrors.shop.existingSecret=s,mirrors.shop.flags={--drop}", "by hand"),
     ],
 )
 def test_mistakes_are_refused(value, message):
@@ -237,6 +240,28 @@ def test_optional_objects():
     assert found["ServiceMonitor", "tidegate"]["spec"]["endpoints"][0]["scheme"] == "https"
     alerts = yaml.safe_load((tide.SOURCE / "monitoring/alerts.yml").read_text())
     assert found["PrometheusRule", "tidegate"]["spec"] == alerts
+
+
+def test_mirrors():
+    found = objects(
+        *("mirrors.shop.existingSecret=a", "mirrors.crm.existingSecret=b", "tls.enabled=true"),
+        *("mirrors.crm.database=my_crm", "mirrors.crm.flags={--tables,public.*}"),
+        "networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8",
+    )
+    shop, crm = (found["Deployment", f"tidegate-mirror-{name}"]["spec"] for name in ("shop", "crm"))
+    assert shop["selector"] != crm["selector"]
+    assert shop["template"]["spec"]["containers"][0]["args"] == ["$(SOURCE)", "shop"]
+    pod, labels = crm["template"]["spec"], crm["template"]["metadata"]["labels"]
+    [container] = pod["containers"]
+    assert container["args"] == ["$(SOURCE)", "my_crm", "--tables", "public.*"]
+    env = {entry["name"]: entry.get("value") or entry["valueFrom"] for entry in container["env"]}
+    assert env["TIDEGATE_PASSWORD"] == {"secretKeyRef": {"name": "b", "key": "password"}}
+    assert env["TIDEGATE_URL"] == f"tidegate.{NAMESPACE}.svc.cluster.local:8030"
+    assert {"name": "tmp", "mountPath": env["TMPDIR"]} in container["volumeMounts"]
+    assert [item["key"] for item in pod["volumes"][-1]["secret"]["items"]] == ["ca.crt"]
+    nodes, clients = found["NetworkPolicy", "tidegate-coordinator"]["spec"]["ingress"]
+    assert not nodes["from"][0]["podSelector"]["matchLabels"].items() <= labels.items()
+    assert clients["from"][1]["podSelector"]["matchLabels"].items() <= labels.items()
 
 
 def test_install(release):

@@ -121,3 +121,12 @@ participant:
   nodeSelector: {}
   tolerations: []
   priorityClassName: ""
+
+# Mirrors of PostgreSQL databases, by name. Only existingSecret is required.
+mirrors: {}
+#  shop:
+#    existingSecret: shop-mirror # with the keys source, source-password, user and password
+#    database: shop # in Tidegate; default: the name
+#    flags: [--tables, "public.*"]
+#    tmpSize: 20Gi # must hold the largest transaction of the source
+#    # Also resources, env, podAnnotations, podLabels, nodeSelector, tolerations and priorityClassName.

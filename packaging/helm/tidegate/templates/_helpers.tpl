@@ -21,6 +21,12 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: {{ last . }}
 {{- end }}
 
+{{/* With the nodes' labels, mirrors could reach the internal ports. */}}
+{{- define "tidegate.mirrorLabels" -}}
+app.kubernetes.io/name: tidegate-mirror
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
 {{- define "tidegate.secret" -}}
 {{ .Values.existingSecret | default (include "tidegate.name" .) }}
 {{- end }}

@@ -39,7 +39,8 @@ spec:
         {{- end }}
         {{- end }}
       {{- with $.Values.networkPolicy.clients }}
-      from: {{ toJson . }}
+      {{- $mirrors := dict "podSelector" (dict "matchLabels" (include "tidegate.mirrorLabels" $ | fromYaml)) }}
+      from: {{ ternary . (append . $mirrors) (empty $.Values.mirrors) | toJson }}
       {{- end }}
   {{- with $.Values.networkPolicy.egress }}
   egress:

@@ -17,6 +17,14 @@ Refuses changes that would stop the cluster. It renders nothing. */}}
   {{- fail "coordinator.replicas cannot fall below 3, because the remaining coordinator would have no majority; restore a backup into a new release instead" }}
 {{- end }}
 
+{{- range $key, $mirror := .Values.mirrors }}
+  {{- range $mirror.flags }}
+    {{- if has . (list "--once" "--verify" "--drop") }}
+      {{- fail (printf "mirrors.%s.flags has %s, which Kubernetes would repeat for ever; run that command by hand" $key .) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
 {{- range $role := list "coordinator" "participant" }}
   {{- $values := get $.Values $role }}
   {{- $replicas := int $values.replicas }}
