@@ -110,6 +110,54 @@ static void test_a_round_keeps_its_instant(void **state)
     expect_set(ENTRY("t", 2));
 }
 
+/* Declares on table u a deadline, and that t is incomplete or that no table is. */
+static void declare(uint32_t within_s, bool is_incomplete)
+{
+    struct incomplete_table entry = {.name = "t"};
+    const struct command command = {
+        .type = COMMAND_FRESHNESS_DECLARE,
+        .freshness = {.table = coordinator_scene_table(&f.scene, "u")->id,
+                      .has_deadline = true,
+                      .within_s = within_s,
+                      .has_incomplete = true,
+                      .incomplete = {.count = is_incomplete, .list = &entry}}};
+
+    assert_int_equal(fake_consensus_do(f.scene.fake, &command).err, 0);
+}
+
+static void test_a_set_has_the_stale_tables_of_its_time(void **state)
+{
+    (void)state;
+    start();
+    declare(0, true);
+    commit_version();
+    struct call *call = task_of("t");
+    declare(0, false);
+    finish(call);
+    expect_set("\"incomplete\":[\"t\"]");
+    sql("PAUSE EXPORT e");
+    sql("ALTER EXPORT e PROPERTIES ('file_rows' = '1000')");
+    sql("RESUME EXPORT e");
+    expect_set("\"incomplete\":[\"t\"]");
+    expect_set("\"incomplete\":[]");
+}
+
+static void test_a_deadline_does_not_wait_for_the_interval(void **state)
+{
+    (void)state;
+    sql("CREATE EXPORT e ON DATABASE TO 's3://b/d' PROPERTIES ('interval' = '3600', "
+        "'s3.access_key' = 'a', 's3.secret_key' = 'b')");
+    create_table("u");
+    declare(40, false);
+    finish(task_of(""));
+    finish(task_of("t"));
+    finish(task_of("u"));
+    expect_set("\"overdue\":[]");
+    fake_clock_advance_ms(&f.scene.clock, 40000);
+    expect_set("\"overdue\":[\"u\"]");
+    assert_null(task_of(""));
+}
+
 static void test_a_round_waits_only_so_long(void **state)
 {
     (void)state;
@@ -380,6 +428,8 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_a_round_keeps_its_instant),
+        TEST(test_a_set_has_the_stale_tables_of_its_time),
+        TEST(test_a_deadline_does_not_wait_for_the_interval),
         TEST(test_a_round_waits_only_so_long),
         TEST(test_a_failed_table_keeps_no_history),
         TEST(test_a_retried_table_keeps_no_history),
