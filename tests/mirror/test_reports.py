@@ -6,6 +6,7 @@ import signal
 
 import pytest
 
+import previous_release
 import tide
 from mirrored import Mirrored
 
@@ -94,3 +95,29 @@ def test_stopped_table(m):
     m.source("ALTER TABLE keyless ADD PRIMARY KEY (k)")
     m.wait_equal()
     wait_reported(m, {})
+
+
+def test_reports_begin_after_an_upgrade(postgres, cluster, monkeypatch):
+    monkeypatch.setenv("TIDEGATE_TEST_MIRROR_DEADLINE_S", "4")
+    c = cluster(1, 1, programs=previous_release.programs())
+
+    def restart(nodes):
+        for node in nodes:
+            node.stop()
+            node.programs = tide.BIN
+        c.start_stopped()
+        c.wait_healthy()
+
+    with contextlib.closing(Mirrored(postgres, c)) as m:
+        m.source("CREATE TABLE a (k int PRIMARY KEY); INSERT INTO a VALUES (1)")
+        assert m.sync() == {"a"}
+        restart(c.coordinators)
+        m.source("CREATE TABLE b (k int PRIMARY KEY); INSERT INTO b VALUES (1)")
+        assert m.sync() == {"b"}
+
+        m.source("CREATE TABLE keyless (k int)")
+        m.start()
+        tide.wait_until("it is skipped", lambda: m.states().get("keyless") == "skipped")
+        assert c.leader().metric("tidegate_feature_level") == 3
+        restart(c.participants)
+        wait_reported(m, STOPPED)
