@@ -33,13 +33,14 @@ static const char BEGIN[] =
 
 /* Pieces of SQL for each column of the index `i`. A column is omitted if the index is no B-tree, or if
  * the role may not name its type, operators or collation. Strategies 1, 3 and 5 are <, = and >. The
- * bits 1 and 2 of indoption are DESC and NULLS FIRST. */
-enum { ORDER_VALUE, ORDER_TYPE, ORDER_EQUALS, ORDER_FOLLOWS, ORDER_DIRECTION, ORDER_IDENTITY };
+ * bits 1 and 2 of indoption are DESC and NULLS FIRST. A domain over an array or an enum needs a cast
+ * to be compared, but with that cast, ORDER BY would not use the index. */
+enum { ORDER_VALUE, ORDER_TYPE, ORDER_EQUALS, ORDER_FOLLOWS, ORDER_BY, ORDER_IDENTITY };
 static const char ORDER[] =
-    "SELECT concat('t.', quote_ident(attname), '::' || format_type(nullif(y.oid, atttypid), -1), "
-    "    ' COLLATE ' || l.oid::regcollation), "
-    "  format_type(y.oid, -1), operators[3], operators[5 - 4 * (indoption[n] & 1)], "
-    "  concat('USING ', operators[1 + 4 * (indoption[n] & 1)], ' NULLS ', "
+    "SELECT value, format_type(y.oid, -1), operators[3], operators[5 - 4 * (indoption[n] & 1)], "
+    "  concat(CASE WHEN opcdefault AND y.oid <> opcintype "
+    "      THEN concat(name, collated, CASE indoption[n] & 1 WHEN 1 THEN ' DESC' END) "
+    "      ELSE value || ' USING ' || operators[1 + 4 * (indoption[n] & 1)] END, ' NULLS ', "
     "    CASE indoption[n] & 2 WHEN 0 THEN 'LAST' ELSE 'FIRST' END), "
     "  string_agg(concat_ws('/', c.oid, indcollation[n], indoption[n]), ' ') OVER (ORDER BY n) "
     "FROM i CROSS JOIN generate_series(0, indnkeyatts - 1) n "
@@ -54,7 +55,10 @@ static const char ORDER[] =
     "      ORDER BY amopstrategy) AS operators "
     "    FROM pg_amop JOIN pg_operator o ON o.oid = amopopr JOIN pg_am a ON a.oid = amopmethod "
     "    WHERE amname = 'btree' AND amopfamily = opcfamily AND amoplefttype = opcintype "
-    "      AND amoprighttype = opcintype AND has_schema_privilege(oprnamespace, 'USAGE')) o "
+    "      AND amoprighttype = opcintype AND has_schema_privilege(oprnamespace, 'USAGE')) o, "
+    "  LATERAL (SELECT 't.' || quote_ident(attname) AS name, "
+    "    ' COLLATE ' || l.oid::regcollation AS collated) parts, "
+    "  concat(name, '::' || format_type(nullif(y.oid, atttypid), -1), collated) AS value "
     "WHERE cardinality(operators) = 5 AND has_schema_privilege(typnamespace, 'USAGE') "
     "  AND has_schema_privilege(collnamespace, 'USAGE') IS NOT FALSE ORDER BY n";
 
@@ -146,8 +150,7 @@ static void print_next_rows(struct range *r, struct buf *out)
         buf_append_str(out, " AND ");
     print_comparison(r, r->last_key.data, r->bound_columns, ORDER_FOLLOWS, out);
     for (uint32_t i = 0; i < r->table->definition->key_count; i++)
-        buf_printf(out, "%s %s %s", i > 0 ? "," : " ORDER BY", order_text(r, i, ORDER_VALUE),
-                   order_text(r, i, ORDER_DIRECTION));
+        buf_printf(out, "%s %s", i > 0 ? "," : " ORDER BY", order_text(r, i, ORDER_BY));
     buf_printf(out, " LIMIT %" PRIu64, r->asked);
 }
 

@@ -76,8 +76,8 @@ class Mirrored:
     def target(self, statement):
         return self.cluster.sql(statement, self.db).get("data")
 
-    def start(self, *flags, stderr=None):
-        addresses = ",".join(node.http for node in self.cluster.coordinators)
+    def start(self, *flags, stderr=None, addresses=None):
+        addresses = addresses or ",".join(node.http for node in self.cluster.coordinators)
         command = [Path(tide.BIN, "tidegate"), "mirror", "--url", addresses, self.url, self.db]
         with self.log_path.open("a") as log:
             self.children.append(

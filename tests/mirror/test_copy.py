@@ -216,6 +216,7 @@ KEYS = [
     ("bytea", "int4send(-i)", ""),
     ("pair", "(i % 3, i)::pair", ""),
     ("numbers", "ARRAY[i % 3, i]", ""),
+    ("label", "i::text::label", "DESC"),
     ("int", "i", "x.reversed"),
 ]
 TYPES = """CREATE TYPE pair AS (a int, b int); CREATE DOMAIN numbers AS int[]; CREATE SCHEMA x;
@@ -229,8 +230,9 @@ TYPES = """CREATE TYPE pair AS (a int, b int); CREATE DOMAIN numbers AS int[]; C
 
 
 def test_ranges_follow_the_index(m, monkeypatch):
-    monkeypatch.setenv(RANGE_ROWS, "70")
-    m.source(TYPES)
+    monkeypatch.setenv(RANGE_ROWS, "130")
+    labels = tuple(map(str, range(400, 0, -1)))
+    m.source(TYPES, f"CREATE TYPE e AS ENUM {labels}; CREATE DOMAIN label AS e")
     for i, (kind, value, options) in enumerate(KEYS):
         m.source(f"""CREATE TABLE t{i} (k {kind} NOT NULL, t bool NOT NULL);
             CREATE UNIQUE INDEX i{i} ON t{i} (t, k {options});
@@ -245,7 +247,7 @@ def test_ranges_follow_the_index(m, monkeypatch):
     sessions = "SELECT 1 FROM pg_stat_activity WHERE application_name = 'tidegate-mirror'"
     tide.wait_until("the sessions have reported their reads", lambda: not m.source(sessions))
     reads = m.source("""SELECT relname, seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables""")
-    assert 400 <= max(count or 0 for _, count in reads) < 450, reads
+    assert dict(reads)["t0"] >= 400 and not [row for row in reads if (row[1] or 0) > 450]
     m.run("--verify")
 
 
@@ -301,7 +303,7 @@ def test_crash_after_each_statement(m, step, monkeypatch):
         m.source(LAST_STEPS[step].format(i=i))
         with contextlib.closing(StatementProxy(m.cluster.leader().http)) as proxy:
             proxy.last = i
-            child = m.start("--once", "--url", proxy.address)
+            child = m.start("--once", addresses=proxy.address)
             tide.wait_until("it ends", lambda: proxy.is_down or child.poll() is not None)
             kill(m)
         m.source("UPDATE t SET n = n + 1")
