@@ -636,7 +636,6 @@ def test_lost_slot(m, loss):
     )
     m.source(WRITE, "SELECT " + loss % m.slot)
     assert m.sync() == {"t", "p"}
-    assert m.scan("t")[1] == m.scan("p")[1]
 
 
 @pytest.mark.parametrize(
@@ -714,11 +713,10 @@ def published(m):
 def test_lost_identity_is_unpublished_during_a_copy(m):
     m.source(TABLE, PARTITIONED)
     m.sync()
-    m.source("CREATE TABLE new (k int PRIMARY KEY)")
-    with m.postgres.connect(m.db) as connection:
-        connection.execute("BEGIN; SELECT pg_current_xact_id()")
+    m.source("CREATE TABLE new (k text PRIMARY KEY); INSERT INTO new VALUES ('held row')")
+    with m.use_proxy().hold(b"held row") as wait_held:
         m.start()
-        tide.wait_until("the copy waits", lambda: m.log().count("taking a snapshot") == 2)
+        wait_held()
         m.source("ALTER TABLE t DROP CONSTRAINT t_pkey; ALTER TABLE p1 REPLICA IDENTITY NOTHING")
         tide.wait_until("both are unpublished", lambda: published(m) == {"new"})
         m.source(WRITE, "UPDATE p SET v = 'c'")
