@@ -9,6 +9,8 @@
  * is overwritten with its stored and new rows less those. */
 #include <inttypes.h>
 
+#include "client/mirror/bounds.h"
+#include "client/mirror/layout.h"
 #include "client/mirror/mirror.h"
 #include "common/base/checksum.h"
 
@@ -82,6 +84,9 @@ static int arrange(struct converter *c, const struct pg_message *message)
         if (c->table->earlier != NULL &&
             !(source_column_has_label(column, *before) && source_column_has_label(column, *after)))
             return needs_copy(c, "a new label of an enum was renamed");
+        if (c->table->has_written_removed && column == c->d->partition_key && c->writes &&
+            !bounds_contain(c->table->earlier, *after))
+            return needs_copy(c, "a removed partition may have had rows outside its known bounds");
         c->lacks_values |= c->writes && after->kind == PG_UNCHANGED;
         if (column->key != 0) {
             is_complete &= after->kind == PG_TEXT && (!has_before || before->kind == PG_TEXT);
@@ -99,17 +104,22 @@ static int next_change(struct converter *c)
 
     if (c->moved_bytes > MOVED_BYTES_MAX)
         return needs_copy(c, "too many rows with large values have changed their keys");
-    for (;;) {
+    for (uint32_t xid = 0;;) {
         struct slice bytes;
         const int err = spool_next(&c->reader, &bytes, &c->m->msg);
 
         if (err != 0 || (c->at_end = bytes.len == 0))
             return err;
+        if (bytes.len == sizeof xid) {
+            memcpy(&xid, bytes.data, sizeof xid);
+            continue;
+        }
         TG_CHECK(pgoutput_decode(bytes, message) == 0);
         if (message->kind != PG_RELATION)
             return arrange(c, message);
-        if (!definition_match(c->d, c->table->earlier, message, c->places))
-            return needs_copy(c, "it had other columns or another replica identity for a while");
+        if (!layout_match(c->d, c->table->earlier, message, xid, c->places))
+            return needs_copy(
+                c, "a change has columns that cannot be told apart, or another replica identity");
         c->sent_count = message->column_count;
     }
 }
@@ -370,20 +380,6 @@ static int produce_keyless(void *data, struct buf *out, uint64_t *rows)
 
 /* ---- Loads ---- */
 
-/* The catalog does not show a partition that was added and removed between two looks at it, nor what
- * has emptied a new one. */
-static int check_partitions(struct converter *c)
-{
-    const struct definition *known = c->table->earlier != NULL ? c->table->earlier : c->d;
-    struct cursor oids;
-
-    cursor_init(&oids, c->table->changes.partitions.data, c->table->changes.partitions.len);
-    while (cursor_left(&oids) > 0)
-        if (!definition_has_partition(known, cursor_u32le(&oids)))
-            return needs_copy(c, "a new or removed partition had rows");
-    return 0;
-}
-
 int changes_load(struct mirror *m, struct mirror_table *table)
 {
     const struct table_changes *changes = &table->changes;
@@ -407,10 +403,10 @@ int changes_load(struct mirror *m, struct mirror_table *table)
              is_partial                          ? "partial_columns: true\r\n"
              : changes->is_truncated || rewrites ? "overwrite: true\r\n"
                                                  : "");
-    int err = check_partitions(c);
-    if (err == 0 && rewrites)
+    int err = 0;
+    if (rewrites)
         err = collect_kept(c);
-    else if (err == 0 && changes->may_move_unchanged && c->is_exact)
+    else if (changes->may_move_unchanged && c->is_exact)
         err = collect_moved(c);
     if (err == 0 && changes->is_truncated && is_partial) /* one load cannot do both */
         err = target_load(&m->target, mirror_table_destination(table), "overwrite: true\r\n", NULL,

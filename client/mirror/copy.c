@@ -31,6 +31,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "client/mirror/failover.h"
 #include "client/mirror/mirror.h"
 #include "client/mirror/range.h"
 #include "client/mirror/staging.h"
@@ -184,7 +185,7 @@ static int skip_to(struct mirror *m, uint64_t lsn)
 static int create_snapshot(struct mirror *m, unsigned wait_ms, uint64_t *lsn)
 {
     struct source *snapshot = &m->snapshot;
-    int err = source_open(snapshot, m->url, true, m->settings, &m->msg);
+    int err = failover_connect(m, snapshot, true);
 
     log_info("mirror", "taking a snapshot, once the source's running transactions have ended");
     if (err != 0 || (err = source_query(snapshot, "SET lock_timeout = %u", wait_ms)) != 0 ||

@@ -25,7 +25,9 @@ enum {
     OID_DATE = 1082,
     OID_TIMESTAMP = 1114,
     OID_TIMESTAMPTZ = 1184,
-    OID_NUMERIC = 1700
+    OID_NUMERIC = 1700,
+    OID_UUID = 2950,
+    OID_JSONB = 3802
 };
 enum { INITIAL_BYTES_MAX = 256, BUCKET_BYTES = 1 << 30, FIRST_BUCKETS_MAX = 256 };
 
@@ -94,6 +96,41 @@ static size_t count_labels(const struct source_column *column)
     return column->labels != NULL ? json_value_count(column->labels) : 0;
 }
 
+/* Whether both sides order the column's values alike, or if `is_list`, find the same ones equal. */
+static bool compares_alike(const struct source_column *c, bool is_list)
+{
+    if (c->is_nulled || c->format.is_chosen || c->format.invalid_as_null)
+        return false;
+    switch (c->source_type) {
+    case OID_INT2:
+    case OID_INT4:
+    case OID_INT8:
+    case OID_DATE:
+    case OID_TIMESTAMP:
+    case OID_TIMESTAMPTZ:
+        return !type_is_bytes(c->type);
+    case OID_TEXT:
+    case OID_VARCHAR:
+    case OID_UUID:
+        return is_list;
+    default:
+        return false;
+    }
+}
+
+/* Reads the member "partitioning", which may be absent, once `d` has its columns. */
+static void read_partitioning(struct definition *d, const struct json_value *partitioning)
+{
+    const struct source_column *key =
+        definition_find(d, (uint32_t)client_json_uint(partitioning, "column"));
+
+    d->has_lists = strcmp(client_json_str(partitioning, "strategy", ""), "l") == 0;
+    d->is_detaching = client_json_uint(partitioning, "detaching") != 0;
+    d->bounds = json_value_get(partitioning, "bounds");
+    d->partition_key =
+        key != NULL && d->bounds != NULL && compares_alike(key, d->has_lists) ? key : NULL;
+}
+
 struct definition *definition_parse(const char *text)
 {
     struct json_doc *doc;
@@ -133,6 +170,8 @@ struct definition *definition_parse(const char *text)
         d->has_nulled |= column->is_nulled;
         d->key_count += column->key != 0;
     }
+    d->dropped = json_value_get(root, "dropped");
+    read_partitioning(d, json_value_get(root, "partitioning"));
     return d;
 }
 
@@ -330,12 +369,38 @@ void definition_split_row(const struct definition *d, const struct json_value *o
 
 /* ---- Changes ---- */
 
-static const struct source_column *find(const struct definition *d, uint32_t number)
+const struct source_column *definition_find(const struct definition *d, uint32_t number)
 {
     for (uint32_t i = 0; i < d->count; i++)
         if (d->columns[i].number == number)
             return &d->columns[i];
     return NULL;
+}
+
+uint32_t definition_dropped_by(const struct definition *d, uint32_t number)
+{
+    char name[16];
+
+    snprintf(name, sizeof name, "%u", number);
+    return (uint32_t)client_json_uint(d->dropped, name);
+}
+
+/* Is equal for types that store their values alike, and 0 for those that are not listed. */
+static uint32_t storage_of(uint32_t type)
+{
+    static const uint32_t distinct[] = {
+        OID_BOOL,   OID_BYTEA, OID_INT2,      OID_INT4,    OID_INT8, OID_TEXT, OID_FLOAT4,
+        OID_FLOAT8, OID_DATE,  OID_TIMESTAMP, OID_NUMERIC, OID_UUID, OID_JSONB};
+
+    for (size_t i = 0; i < sizeof distinct / sizeof distinct[0]; i++)
+        if (distinct[i] == type)
+            return type;
+    return type == OID_VARCHAR ? OID_TEXT : type == OID_TIMESTAMPTZ ? OID_TIMESTAMP : 0;
+}
+
+bool source_types_need_rewrite(uint32_t a, uint32_t b)
+{
+    return storage_of(a) != 0 && storage_of(b) != 0 && storage_of(a) != storage_of(b);
 }
 
 static bool has_type(const struct definition *d, uint32_t type)
@@ -346,7 +411,7 @@ static bool has_type(const struct definition *d, uint32_t type)
     return false;
 }
 
-static bool print_alike(uint32_t a, uint32_t b)
+bool source_types_print_alike(uint32_t a, uint32_t b)
 {
     return a == b || (MIN(a, b) == OID_TEXT && MAX(a, b) == OID_VARCHAR);
 }
@@ -388,19 +453,50 @@ static bool converts_differently(const struct value_format *old, const struct va
            (depends_on_digits && !type_equal(old->scalar, new->scalar));
 }
 
+/* Whether a column was added, or one that remains was altered. */
+static bool has_altered_column(const struct definition *from, const struct definition *to)
+{
+    for (const struct source_column *c = to->columns; c < to->columns + to->count; c++) {
+        const struct source_column *old = definition_find(from, c->number);
+
+        if (old != NULL && old->altered_by != c->altered_by)
+            return true;
+    }
+    return from->last_number != to->last_number;
+}
+
+bool definition_is_altered(const struct definition *from, const struct definition *to)
+{
+    return has_altered_column(from, to) || from->count != to->count ||
+           from->label_count != to->label_count || strcmp(from->partitions, to->partitions) != 0 ||
+           from->is_detaching != to->is_detaching;
+}
+
+/* Whether the remaining partitions are unchanged. One must remain, to show that there was no rewrite. */
+static bool keeps_partitions(const struct definition *from, const struct definition *to)
+{
+    struct source_partition old, now;
+    bool had_file = false, keeps_file = false;
+
+    for (const char *at = from->partitions; source_partition_next(&at, &old);) {
+        had_file |= old.file != 0;
+        if (!definition_find_partition(to, old.oid, &now))
+            continue;
+        if (old.file != now.file || old.attached_by != now.attached_by)
+            return false;
+        keeps_file |= old.file != 0;
+    }
+    return keeps_file || !had_file;
+}
+
 const char *definition_needs_copy(const struct definition *from, const struct definition *to)
 {
-    const uint32_t added = to->last_number - from->last_number;
-    bool is_altered = added > 0;
-    uint32_t kept = 0;
-
     if (strcmp(from->signature, to->signature) != 0 || from->key_count != to->key_count)
         return "its key, its publication or a type that it uses has changed";
-    for (const char *at = from->partitions, *end; (end = strchr(at, ')')) != NULL; at = end + 1)
-        if (memmem(to->partitions, strlen(to->partitions), at, (size_t)(end + 1 - at)) == NULL)
-            return "a partition was removed, truncated or rewritten";
+    if (!keeps_partitions(from, to))
+        return "a partition was truncated, rewritten or attached again, or all were removed";
     for (const struct source_column *c = to->columns; c < to->columns + to->count; c++) {
-        const struct source_column *old = find(from, c->number);
+        const struct source_column *old = definition_find(from, c->number);
 
         if (old == NULL) {
             if (c->number <= from->last_number || (c->initial != NULL && !has_plain_initial(c)))
@@ -413,8 +509,9 @@ const char *definition_needs_copy(const struct definition *from, const struct de
             return c->is_nulled ? "a column is now left out; earlier versions of the table and of "
                                   "its exports keep the values"
                                 : "a column is no longer left out";
-        if (!print_alike(old->source_type, c->source_type) || old->type.kind != c->type.kind ||
-            old->key != c->key || (c->key != 0 && old->type.precision != c->type.precision))
+        if (!source_types_print_alike(old->source_type, c->source_type) ||
+            old->type.kind != c->type.kind || old->key != c->key ||
+            (c->key != 0 && old->type.precision != c->type.precision))
             return "the type of a column has changed";
         if (converts_differently(&old->format, &c->format))
             return "the values of a column are now converted differently";
@@ -422,48 +519,37 @@ const char *definition_needs_copy(const struct definition *from, const struct de
         if (strncmp(old->labeled_by, c->labeled_by, strlen(old->labeled_by)) != 0 ||
             count_labels(c) > count_labels(old) + 1)
             return "a label of an enum was renamed, or several were added";
-        is_altered |= old->altered_by != c->altered_by;
-        kept++;
     }
     /* TRUNCATE and VACUUM FULL also give a table a new file, but alter no column. */
-    if (is_altered && from->file != to->file)
-        return "it was rewritten";
-    /* The stream does not number the columns, so their count must tell which ones a row has. */
-    if (added > 0 && (kept < from->count || to->count != kept + added))
-        return "columns were both added and dropped";
-    return NULL;
+    return has_altered_column(from, to) && from->file != to->file ? "it was rewritten" : NULL;
 }
 
-bool definition_match(const struct definition *d, const struct definition *earlier,
-                      const struct pg_message *relation, int places[PG_COLUMNS_MAX])
+bool source_partition_next(const char **at, struct source_partition *partition)
 {
-    const uint32_t count = relation->column_count;
-    const struct definition *layout = earlier != NULL && count == earlier->count ? earlier : d;
+    char *end = strchr(*at, '(');
 
-    if (count != layout->count && (earlier == NULL || count < earlier->count || count > d->count))
+    if (end == NULL)
         return false;
-    for (uint32_t i = 0; i < d->count; i++) {
-        const struct source_column *column = &d->columns[i], *old = find(layout, column->number);
-
-        places[i] =
-            old != NULL && old < layout->columns + count ? (int)(old - layout->columns) : -1;
-        if (places[i] < 0)
-            continue;
-        const struct pg_column *sent = &relation->columns[places[i]];
-        if (!print_alike(sent->type, column->source_type) ||
-            ((column->key != 0 || d->key_count == 0) && !sent->in_identity) ||
-            (earlier == NULL && !slice_equal_str(sent->name, column->name)))
-            return false;
-    }
+    partition->oid = (uint32_t)strtoul(end + 1, &end, 10);
+    partition->file = (uint32_t)strtoul(end, &end, 10);
+    partition->attached_by = (uint32_t)strtoul(end, &end, 10);
+    *at = end;
     return true;
 }
 
-bool definition_has_partition(const struct definition *d, uint32_t oid)
+bool definition_find_partition(const struct definition *d, uint32_t oid,
+                               struct source_partition *partition)
 {
     char entry[16];
 
     snprintf(entry, sizeof entry, "(%u ", oid);
-    return strstr(d->partitions, entry) != NULL;
+    const char *at = strstr(d->partitions, entry);
+    return at != NULL && source_partition_next(&at, partition);
+}
+
+bool definition_has_partition(const struct definition *d, uint32_t oid)
+{
+    return definition_find_partition(d, oid, &(struct source_partition){0});
 }
 
 bool definition_is_identified(const struct definition *d, const struct pg_message *relation)
@@ -505,13 +591,13 @@ bool definition_print_changes(const struct definition *from, const struct defini
                               bool keeps_instants, struct buf *out)
 {
     for (uint32_t i = 0; i < from->count; i++) {
-        if (find(to, from->columns[i].number) == NULL) {
+        if (definition_find(to, from->columns[i].number) == NULL) {
             print_name("DROP COLUMN ", from->columns[i].name, out);
             buf_append_u8(out, 0);
         }
     }
     for (const struct source_column *c = to->columns; c < to->columns + to->count; c++) {
-        const struct source_column *old = find(from, c->number);
+        const struct source_column *old = definition_find(from, c->number);
 
         if (old != NULL ? old->key != c->key : c->key != 0 || c->number <= from->last_number)
             return false;

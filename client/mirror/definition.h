@@ -20,6 +20,12 @@ struct source_column {
     const char *labeled_by;          /* the transaction that last wrote each of them */
 };
 
+struct source_partition {
+    uint32_t oid;
+    uint32_t file;        /* relfilenode; 0 if it is partitioned itself */
+    uint32_t attached_by; /* a transaction */
+};
+
 struct definition {
     char *text; /* the JSON that source_read_tables() returned */
     struct json_doc *doc;
@@ -27,9 +33,16 @@ struct definition {
     const char *sql_name;   /* qualified and quoted */
     const char *signature;  /* of everything whose change always needs a new copy */
     const char *partitions; /* "(oid file attached_by)" for each */
-    bool is_partitioned;
-    bool has_nulled; /* a column of --as-null */
-    uint32_t file;   /* relfilenode */
+    /* By the oid of a partition: the values of its list, or the two limits of its range, with null for
+     * none. A partition of a partition has those of the top level. Release 0.3 saved none. */
+    const struct json_value *bounds;
+    const struct source_column *partition_key; /* NULL unless `bounds` mean the same in Tidegate */
+    const struct json_value
+        *dropped; /* see definition_dropped_by(); NULL if release 0.3 saved it */
+    bool is_partitioned, has_lists;
+    bool is_detaching; /* DETACH CONCURRENTLY has taken a partition out, but has not ended */
+    bool has_nulled;   /* a column of --as-null */
+    uint32_t file;     /* relfilenode */
     uint32_t last_number;
     size_t label_count; /* of all columns */
     uint32_t key_count, count;
@@ -43,9 +56,11 @@ void definition_free(struct definition *definition); /* accepts NULL */
 const struct source_column *definition_key_column(const struct definition *d, uint32_t place);
 
 /* Why the stream cannot take the rows from one definition to the other, or NULL if it can. That assumes
- * that the partitions which only `to` has were empty when they were added, and that the changes
- * pass source_column_has_label(). */
+ * that partitions.h follows the partitions which only one of them has, and that the changes pass
+ * layout_match() and source_column_has_label(). */
 const char *definition_needs_copy(const struct definition *from, const struct definition *to);
+/* Whether changes from the time between the two definitions may not fit `to`. */
+bool definition_is_altered(const struct definition *from, const struct definition *to);
 /* Appends the clauses of ALTER TABLE, each with a NUL. Returns false if the keys differ. Here and below,
  * `keeps_instants` is as in struct mirror. */
 bool definition_print_changes(const struct definition *from, const struct definition *to,
@@ -54,11 +69,19 @@ bool definition_print_changes(const struct definition *from, const struct defini
 void definition_print(const struct definition *definition, uint64_t bytes, bool keeps_instants,
                       bool is_exported, struct buf *out);
 
-/* Sets places[i] to the place of column i in the tuples that follow a RELATION message, or to -1 if
- * they are older than the column. The message may be as old as `earlier`, if that is not NULL.
- * Returns false if the places are not certain. */
-bool definition_match(const struct definition *definition, const struct definition *earlier,
-                      const struct pg_message *relation, int places[PG_COLUMNS_MAX]);
+/* The column with that number, or NULL. */
+const struct source_column *definition_find(const struct definition *definition, uint32_t number);
+/* The transaction that dropped the column with that number, or 0. */
+uint32_t definition_dropped_by(const struct definition *definition, uint32_t number);
+/* Whether two types, given by their oids, have the same text for each value. */
+bool source_types_print_alike(uint32_t a, uint32_t b);
+/* Whether a change between the types is known to rewrite the table. */
+bool source_types_need_rewrite(uint32_t a, uint32_t b);
+
+/* Reads the next entry of a definition's `partitions`, and advances *at. False at the end. */
+bool source_partition_next(const char **at, struct source_partition *partition);
+bool definition_find_partition(const struct definition *definition, uint32_t oid,
+                               struct source_partition *partition);
 bool definition_has_partition(const struct definition *definition, uint32_t oid);
 /* False if a partition's RELATION message has a column of the key outside its replica identity. */
 bool definition_is_identified(const struct definition *definition,

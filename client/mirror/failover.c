@@ -8,6 +8,20 @@
 
 #include "common/base/log.h"
 
+int failover_connect(struct mirror *m, struct source *source, bool replicates)
+{
+    static const char identity[] = "SELECT pg_postmaster_start_time()";
+    int err = source_open(source, m->url, replicates, m->settings, &m->msg);
+
+    if (err != 0 || (err = source_query(source, identity)) != 0 ||
+        (err = source_query(&m->catalog, identity)) != 0)
+        return err;
+    if (strcmp(source_text(source, 0), source_text(&m->catalog, 0)) != 0)
+        return tg_fail(&m->msg, TG_CLOSED,
+                       "the source's URL has led to two primary servers; stop the former one");
+    return 0;
+}
+
 bool failover_is_supported(const struct mirror *m)
 {
     return PQserverVersion(m->catalog.conn) >= 170000;

@@ -5,6 +5,9 @@
 
 #include "client/mirror/mirror.h"
 
+/* As source_open(), for a further connection of the attempt. TG_CLOSED if the URL now leads to another
+ * server than m->catalog's, whose history the attempt has not checked. */
+int failover_connect(struct mirror *m, struct source *source, bool replicates);
 /* Whether the source can synchronize a slot to its standbys. */
 bool failover_is_supported(const struct mirror *m);
 /* Gives the slot the option `failover`, if it can have that and lacks it. Uses m->stream, which must be

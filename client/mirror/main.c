@@ -208,7 +208,7 @@ static int drop(struct mirror *m)
 static int identify_source(struct mirror *m, bool *is_continued)
 {
     char id[sizeof m->source_id];
-    int err = source_open(&m->stream, m->url, true, m->settings, &m->msg);
+    int err = failover_connect(m, &m->stream, true);
 
     if (err != 0 || (err = source_query(&m->stream, "IDENTIFY_SYSTEM")) != 0 ||
         (err = source_query(&m->catalog,
@@ -290,7 +290,7 @@ static int check_slot(const struct command *command, struct mirror *m, bool *is_
         m->publication_version = publication.version; /* release 0.3 has used this one */
     *is_continued &= source_bool(catalog, 0) && confirmed != 0 && confirmed <= m->lsn &&
                      publication.is_usable && publication.version == m->publication_version;
-    if (*is_continued && (err = source_open(&m->stream, m->url, true, m->settings, &m->msg)) == 0)
+    if (*is_continued && (err = failover_connect(m, &m->stream, true)) == 0)
         err = stamp_find(&m->stream, &m->stamp, m->stopping, is_continued);
     source_close(&m->stream);
     return err;

@@ -35,10 +35,16 @@ enum table_state {
     TABLE_REMOVED /* until the next commit deletes its row */
 };
 
+/* A partition that the stream has introduced for a change in transaction `xid`. */
+struct written_partition {
+    uint32_t oid, xid;
+    bool is_identified; /* see definition_is_identified() */
+};
+
 /* What a batch has for one table. */
 struct table_changes {
-    struct spool spool;
-    struct buf partitions; /* the oids of those that the stream has introduced */
+    struct spool spool;    /* before each RELATION, it has the 4 bytes of relation_xid */
+    struct buf partitions; /* of struct written_partition */
     bool has_rows, has_relation, is_truncated;
     bool has_unchanged, has_old_rows; /* the latter: an update or a delete */
     bool may_move_unchanged;          /* to another key */
@@ -73,7 +79,11 @@ struct mirror_table {
     bool is_declared; /* as incomplete; see freshness.c */
     /* The values that --invalid-as-null has replaced since they were last logged, and when that was. */
     uint64_t invalid_count, invalid_logged_ms;
-    struct buf relation; /* its last RELATION message */
+    struct buf relation;   /* its last RELATION message */
+    uint32_t relation_xid; /* the transaction with which that came */
+    /* The stream has introduced a partition that only `earlier` has. That may have been attached again
+     * with other bounds before it was removed, so all rows are checked against the known bounds. */
+    bool has_written_removed;
     struct table_changes changes;
     UT_hash_handle hh;
 };
@@ -257,7 +267,7 @@ int freshness_clear(struct mirror *m);
 /* Compares both catalogs with the tables, and publishes, alters, renames, drops or marks those.
  * TG_BUSY if a brief mirror wants to run. */
 int reconcile_tables(struct mirror *m);
-/* Whether the position has reached a rename or drop that reconcile_tables() has put off. */
+/* Whether the position has reached a rename, drop or deletion that reconcile_tables() has put off. */
 bool reconcile_is_due(const struct mirror *m);
 /* Gives the table in Tidegate the columns of `to`. TG_REFUSED if ALTER TABLE cannot. */
 int reconcile_columns(struct mirror *m, struct mirror_table *table, const struct definition *to);

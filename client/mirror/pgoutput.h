@@ -56,6 +56,12 @@ struct pg_message {
     struct slice contents;  /* of a LOGICAL_MESSAGE, whose `lsn` is the end of its record */
 };
 
+/* Whether transaction `a` got its id before `b`. The ids wrap around. */
+static inline bool pg_xid_precedes(uint32_t a, uint32_t b)
+{
+    return (int32_t)(a - b) < 0;
+}
+
 /* Decodes the contents of one CopyData message. Returns 0 or TG_CORRUPT. */
 int pgoutput_decode(struct slice bytes, struct pg_message *message);
 

@@ -65,6 +65,7 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
     if (state != TABLE_ALTERING) {
         definition_free(table->earlier);
         table->earlier = NULL;
+        table->has_written_removed = false;
     }
     if (state != TABLE_ALTERING && !table->is_leaving)
         table->altered_lsn = 0; /* a restored source may never reach it */

@@ -12,6 +12,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "client/mirror/failover.h"
 #include "common/base/checksum.h"
 
 enum {
@@ -340,7 +341,7 @@ static int begin_range(struct mirror *m, const struct mirror_table *table)
 {
     const struct definition *d = table->definition;
     struct source *source = &m->ranges;
-    int err = source->conn == NULL ? source_open(source, m->url, false, m->settings, &m->msg) : 0;
+    int err = source->conn == NULL ? failover_connect(m, source, false) : 0;
 
     if (err == 0)
         err = source_query(source, "%s; LOCK %s %s IN ACCESS SHARE MODE", BEGIN,

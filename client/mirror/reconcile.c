@@ -10,6 +10,7 @@
 
 #include "client/mirror/column_rules.h"
 #include "client/mirror/mirror.h"
+#include "client/mirror/partitions.h"
 #include "client/mirror/publication.h"
 #include "client/mirror/selection.h"
 #include "client/mirror/stop.h"
@@ -101,7 +102,7 @@ static bool may_leave(const struct mirror *m, const struct mirror_table *table)
 bool reconcile_is_due(const struct mirror *m)
 {
     FOR_EACH_TABLE (table, m)
-        if (may_leave(m, table))
+        if (may_leave(m, table) || partitions_are_due(m, table, m->lsn))
             return true;
     return false;
 }
@@ -136,7 +137,7 @@ static int follow_name(struct mirror *m, struct mirror_table *table, const char 
     snprintf(table->name, sizeof table->name, "%s", name);
     table->is_leaving = false;
     table->is_unsaved = true;
-    if (mirror_table_is_altering(table))
+    if (mirror_table_is_altering(table) && !partitions_are_leaving(table))
         position_mark(table, TABLE_CURRENT, "");
     return position_commit(m);
 }
@@ -163,26 +164,6 @@ int reconcile_columns(struct mirror *m, struct mirror_table *table, const struct
     return err;
 }
 
-/* ATTACH PARTITION sends no rows. A partition brought none if its first file is still empty. */
-static int check_new_partitions(struct mirror *m, const struct definition *from,
-                                const struct definition *to, const char **reason)
-{
-    int err = 0;
-
-    for (const char *at = to->partitions;
-         err == 0 && *reason == NULL && (at = strchr(at, '(')) != NULL; at++) {
-        if (memmem(from->partitions, strlen(from->partitions), at, strcspn(at, ")")) != NULL)
-            continue;
-        err = source_query(&m->catalog,
-                           "SELECT relkind = 'p' OR pg_relation_size(oid) = 0 AND "
-                           "pg_relation_filenode(oid) = oid FROM pg_class WHERE oid = '%lu'",
-                           strtoul(at + 1, NULL, 10));
-        if (!source_bool(&m->catalog, 0))
-            *reason = "a new partition has rows";
-    }
-    return err;
-}
-
 static int follow_definition(struct mirror *m, struct mirror_table *table,
                              const struct definition *to)
 {
@@ -191,13 +172,15 @@ static int follow_definition(struct mirror *m, struct mirror_table *table,
 
     if (reason == NULL && table->earlier != NULL)
         reason = definition_needs_copy(table->earlier, to);
-    int err = check_new_partitions(m, table->definition, to, &reason);
+    int err = reason == NULL ? partitions_check_definition(m, table, to, &reason) : 0;
     definition_print_changes(table->definition, to, m->keeps_instants, &clauses);
     TG_CHECK_MEMORY(clauses.err == 0);
     if (err == 0 && reason == NULL &&
-        (clauses.len > 0 || table->definition->label_count != to->label_count ||
-         strcmp(table->definition->partitions, to->partitions) != 0)) {
-        position_mark(table, TABLE_ALTERING, "its columns or partitions have changed");
+        (clauses.len > 0 || definition_is_altered(table->definition, to))) {
+        position_mark(table, TABLE_ALTERING,
+                      to->is_detaching
+                          ? "it awaits the end of DETACH PARTITION CONCURRENTLY, or its FINALIZE"
+                          : "its columns or partitions have changed");
         if (table->earlier == NULL)
             table->earlier = definition_parse(table->definition->text);
         if ((err = set_altered_lsn(m, table)) == 0 && (err = position_commit(m)) == 0 &&
@@ -327,8 +310,10 @@ static int compare_source(struct mirror *m)
 /* Each write of the mirror adds one version, so any other write shows, even if it was concurrent. */
 static int compare_target(struct mirror *m)
 {
-    const int err = position_refresh(m);
+    int err = position_refresh(m);
 
+    for (struct mirror_table *table = m->tables; err == 0 && table != NULL; table = table->hh.next)
+        err = partitions_recover(m, table);
     if (err != 0)
         return err;
     FOR_EACH_TABLE (table, m) {
@@ -370,5 +355,10 @@ int reconcile_tables(struct mirror *m)
         reconcile_is_due(m))
         err = compare_source(m);
     memcpy(m->catalog_hash, hash, sizeof hash);
-    return err != 0 ? err : compare_target(m);
+    if (err == 0)
+        err = compare_target(m);
+    FOR_EACH_TABLE (table, m)
+        if (err == 0 && partitions_are_due(m, table, m->lsn))
+            err = partitions_delete(m, table);
+    return err;
 }

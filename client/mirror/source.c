@@ -82,6 +82,24 @@ static const char PARTS[] =
     "    WHERE y.oid = coalesce(domain.base, atttypid) AND y.typoutput = 'array_out'::regproc) "   \
     "END"
 
+/* The bounds of a table's partitions, if it has ranges or lists of one column, with the usual operators.
+ * Bounds would reveal the values of a left-out column, and too many would make the definition too long. */
+#define SQL_PARTITIONING                                                                           \
+    "(SELECT json_build_object('column', attnum, 'strategy', partstrat, "                          \
+    "  'detaching', (SELECT count(*) FROM pg_inherits WHERE pg_partition_root(inhparent) = t.oid " \
+    "    AND pg_partition_root(inhrelid) IS DISTINCT FROM t.oid), "                                \
+    "  'bounds', (SELECT json_object_agg(p.oid, (SELECT json_agg(coalesce(word[1], word[2])) "     \
+    "      FROM regexp_matches(bound, $$'((?:[^']|'')*)'|([0-9]+)|M..VALUE|NULL$$, 'g') word) "    \
+    "      ORDER BY p.oid DESC) "                                                                  \
+    "    FROM part p, LATERAL (SELECT pg_get_expr(relpartbound, 0) AS bound FROM pg_class "        \
+    "      WHERE oid = (SELECT relid FROM pg_partition_ancestors(p.oid) WITH ORDINALITY "          \
+    "        ORDER BY ordinality DESC OFFSET 1 LIMIT 1)) top "                                     \
+    "    WHERE root = t.oid HAVING sum(octet_length(bound) + 40) < 600000)) "                      \
+    "FROM pg_partitioned_table JOIN col ON attrelid = partrelid AND attnum = partattrs[0] "        \
+    "WHERE partrelid = t.oid AND partnatts = 1 AND partstrat <> 'h' AND partclass[0] < 16384 "     \
+    "  AND id NOT IN (TABLE as_null) AND NOT EXISTS (SELECT FROM pg_collation "                    \
+    "    WHERE oid IN (partcollation[0], attcollation) AND NOT collisdeterministic)) "
+
 static const char DEFINITION[] =
     "json_strip_nulls(json_build_object('name', name, 'sql_name', sql_name, "
     "  'file', t.relfilenode::int8, 'last_number', t.relnatts, "
@@ -95,6 +113,10 @@ static const char DEFINITION[] =
     "      WHERE root = t.oid))), "
     "  'partitions', (SELECT string_agg(format('(%s %s %s)', oid, relfilenode, attached_by), '' "
     "    ORDER BY oid) FROM part WHERE root = t.oid), "
+    "  'partitioning', " SQL_PARTITIONING ", "
+    "  'dropped', (SELECT coalesce(json_object_agg(attnum, xmin::text::int8 ORDER BY attnum), "
+    "'{}') "
+    "    FROM pg_attribute WHERE attrelid = t.oid AND attisdropped), "
     "  'columns', (SELECT json_agg(json_build_object('name', attname, 'number', attnum, "
     "      'altered_by', altered_by::text::int8, 'type', atttypid::int8, "
     "      'key', array_position(key, attnum), 'labels', labels, 'labeled_by', labeled_by, "

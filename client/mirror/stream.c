@@ -4,7 +4,9 @@
 #include <sys/param.h>
 
 #include "client/mirror/column_rules.h"
+#include "client/mirror/failover.h"
 #include "client/mirror/mirror.h"
+#include "client/mirror/partitions.h"
 #include "client/mirror/stop.h"
 #include "common/base/log.h"
 
@@ -27,6 +29,7 @@ struct batch {
     bool in_transaction, has_changes, has_commit;
     uint32_t xid;       /* of the present transaction */
     uint32_t announced; /* the table of the previous message, if that was a RELATION */
+    bool is_identified; /* as a partition of the table that was announced before it */
 };
 
 static struct mirror_table *find_following(const struct mirror *m, uint32_t oid)
@@ -62,13 +65,18 @@ static int add_change(struct mirror *m, struct batch *batch, struct slice bytes)
         position_mark(announced, TABLE_COPYING, "it was a partition for a while");
     if (err != 0 || table == NULL)
         return err;
-    if (table->staging != NULL)
+    if (table->staging != NULL || table->wait.knows_writers)
         copy_state_note_writer(table, batch->xid);
     struct table_changes *changes = &table->changes;
-    if (starts_partition)
-        buf_append_u32le(&changes->partitions, batch->announced);
+    if (starts_partition) {
+        const struct written_partition written = {batch->announced, batch->xid,
+                                                  batch->is_identified};
+
+        buf_append(&changes->partitions, &written, sizeof written);
+    }
     TG_CHECK_MEMORY(changes->partitions.err == 0 && table->relation.err == 0);
     if (!changes->has_relation && table->relation.len > 0) {
+        spool_add(&changes->spool, slice_of(&table->relation_xid, sizeof table->relation_xid));
         spool_add(&changes->spool, buf_slice(&table->relation));
         batch->bytes += table->relation.len;
     }
@@ -115,15 +123,15 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
         m->lag_ms = (MAX(message->sent_us, message->commit_us) - message->commit_us) / 1000;
         break;
     case PG_RELATION:
-        if ((table = find_following(m, batch->announced)) != NULL &&
-            definition_has_partition(table->definition, message->table) &&
-            !definition_is_identified(table->definition, message))
-            position_mark(table, TABLE_COPYING, "a partition had another replica identity");
+        table = find_following(m, batch->announced);
+        batch->is_identified =
+            table != NULL && definition_is_identified(table->definition, message);
         /* The server does not repeat the message when a table begins to follow. */
         table = position_find(m, message->table);
         if (table != NULL) {
             buf_clear(&table->relation);
             buf_append(&table->relation, bytes.data, bytes.len);
+            table->relation_xid = batch->xid;
             table->changes.has_relation = false;
         }
         batch->announced = message->table;
@@ -240,6 +248,8 @@ static int apply_batch(struct mirror *m, const struct batch *batch)
                   (batch->lsn > m->lsn && mirror_now_ms() - m->saved_ms >= IDLE_SAVE_MS);
     int err;
 
+    FOR_EACH_TABLE (table, m)
+        partitions_check_changes(table);
     do
         err = load_batch(m);
     while (err == TG_STALE);
@@ -251,6 +261,8 @@ static int apply_batch(struct mirror *m, const struct batch *batch)
         position_clear_changes(table);
         if (table->is_leaving)
             is_due |= batch->lsn >= table->altered_lsn;
+        else if (partitions_are_leaving(table))
+            is_due |= partitions_are_due(m, table, batch->lsn);
         else if (mirror_table_is_altering(table) && batch->lsn >= table->altered_lsn)
             position_mark(table, TABLE_CURRENT, "");
         is_due |= table->is_unsaved;
@@ -271,7 +283,7 @@ static int apply_batch(struct mirror *m, const struct batch *batch)
 static int start_replication(struct mirror *m, uint64_t from, uint64_t *confirmed)
 {
     const char *slot = m->settings[SETTING_SLOT];
-    int err = source_open(&m->stream, m->url, true, m->settings, &m->msg);
+    int err = failover_connect(m, &m->stream, true);
 
     if (err != 0 || (err = source_await_slot(&m->catalog)) != 0)
         return err;

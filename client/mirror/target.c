@@ -186,6 +186,20 @@ void target_abort(struct target *t, const char *label)
     t->txn[0] = '\0';
 }
 
+int target_is_committed(struct target *t, const char *label, bool *is_committed)
+{
+    const struct json_value *state;
+    struct buf url = BUF_INIT;
+
+    client_target(&url, t->db, NULL, "get_load_state?label=");
+    client_url_encode(label, &url);
+    const int err = client_call(t->client, "GET", text_of(&url), &state, t->msg);
+    *is_committed = err == 0 && (slice_equal_str(json_value_text(state), "VISIBLE") ||
+                                 slice_equal_str(json_value_text(state), "COMMITTED"));
+    buf_close(&url);
+    return err;
+}
+
 /* ---- Loads ---- */
 
 struct body {

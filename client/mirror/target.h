@@ -37,6 +37,8 @@ int target_begin(struct target *target, const char *label);
 int target_commit(struct target *target);
 /* Tries to abort the transaction with that label, or with NULL the open one, if any. */
 void target_abort(struct target *target, const char *label);
+/* Asks whether a transaction with that label has committed. */
+int target_is_committed(struct target *target, const char *label, bool *is_committed);
 
 /* What a table's declaration of freshness has. */
 struct target_declaration {

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "client/mirror/mirror.h"
+#include "client/mirror/partitions.h"
 #include "client/mirror/stop.h"
 #include "common/base/checksum.h"
 
@@ -83,11 +84,31 @@ static int compare(struct mirror *m, const struct mirror_table *table, bool *is_
     return 0;
 }
 
+/* Follows the stream until the rows of removed partitions are deleted. Their tables become current only
+ * at a later position, which the snapshot must have. */
+static int finish_deletions(struct mirror *m)
+{
+    for (;;) {
+        uint64_t end = m->lsn;
+
+        FOR_EACH_TABLE (table, m)
+            if (partitions_are_leaving(table) && table->altered_lsn > end)
+                end = table->altered_lsn;
+        if (end == m->lsn)
+            return 0;
+        const int err = stream_follow(m, end);
+        if (err != 0)
+            return err;
+    }
+}
+
 int verify_tables(struct mirror *m)
 {
     unsigned failed = 0;
-    int err = copy_open_snapshot(m);
+    int err = finish_deletions(m);
 
+    if (err == 0)
+        err = copy_open_snapshot(m);
     /* The versions are known, so a running mirror can continue. */
     if (err == 0)
         err = source_query(&m->catalog, "SELECT pg_advisory_unlock_all()");

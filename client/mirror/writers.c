@@ -54,7 +54,8 @@ static bool is_running(const struct writer *found, size_t count, uint32_t xid)
 static bool update_table(struct mirror_table *table, const struct writer *found, size_t count)
 {
     struct copy_wait *wait = &table->wait;
-    const uint32_t wanted = mirror_table_needs_snapshot(table) ? 0 : table->oid;
+    const uint32_t wanted =
+        table->state == TABLE_COPYING && mirror_table_needs_snapshot(table) ? 0 : table->oid;
     size_t kept = 0, old = 0;
 
     for (size_t i = 0; !wait->knows_writers && i < count; i++)
@@ -75,7 +76,8 @@ static bool update_table(struct mirror_table *table, const struct writer *found,
     return kept > 0 && old == 0;
 }
 
-int writers_update(struct mirror *m)
+/* Updates the writers of `only`, or if that is NULL, of the tables that await a copy. */
+static int update_tables(struct mirror *m, const struct mirror_table *only)
 {
     const uint64_t started_ms = mirror_now_ms();
     struct buf found = BUF_INIT;
@@ -85,14 +87,26 @@ int writers_update(struct mirror *m)
         bool waits = false;
 
         FOR_EACH_TABLE (table, m)
-            if (table->state == TABLE_COPYING && table->wait.listed != NULL)
+            if (only != NULL ? table == only
+                             : table->state == TABLE_COPYING && table->wait.listed != NULL)
                 waits |= update_table(table, (void *)found.data, found.len / sizeof(struct writer));
         if (!waits || mirror_now_ms() - started_ms >= WAIT_MS)
             break;
         usleep(POLL_US);
     }
     FOR_EACH_TABLE (table, m)
-        table->wait.old_writers = table->wait.writers.len / sizeof(uint32_t);
+        if (only == NULL || table == only)
+            table->wait.old_writers = table->wait.writers.len / sizeof(uint32_t);
     buf_close(&found);
     return err;
+}
+
+int writers_update(struct mirror *m)
+{
+    return update_tables(m, NULL);
+}
+
+int writers_update_table(struct mirror *m, struct mirror_table *table)
+{
+    return update_tables(m, table);
 }

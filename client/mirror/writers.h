@@ -10,5 +10,7 @@
  * removes those that have ended, so that every later snapshot sees their commits. Waits a fraction of
  * a second for transactions that it has not waited for before. Errors are those of source.h. */
 int writers_update(struct mirror *m);
+/* Does the same for one table, in any state. */
+int writers_update_table(struct mirror *m, struct mirror_table *table);
 
 #endif

@@ -331,7 +331,7 @@ CHANGES = {
     ),
     "no_updates": (f"ALTER PUBLICATION $P SET (publish = 'insert'); {WRITE}", "t p"),
     "no_publication": (f"DROP PUBLICATION $P; {WRITE}", "t p"),
-    "detach": ("ALTER TABLE p DETACH PARTITION p1", "p p1"),
+    "detach": ("ALTER TABLE p DETACH PARTITION p1", "p1"),
     "attach": (
         "CREATE TABLE q (LIKE p); INSERT INTO q VALUES (25); ALTER TABLE p ATTACH PARTITION q DEFAULT",
         "p",

@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* PostgreSQL sends nothing for the rows of a partition that is attached, detached or dropped.
+ *
+ * A removed partition is one that table->earlier has and table->definition lacks. Its rows are deleted by
+ * its bounds, but a default or a new partition may have got later rows within those. So the steps are:
+ *
+ *   1. Wait until the position has passed the removal. No change of that partition follows.
+ *   2. Ask the source whether it has any row within the bounds. If so, copy the table. The query must
+ *      see every applied transaction, so it first waits for the table's writers.
+ *   3. Delete the rows within the bounds.
+ *   4. Wait until the position has passed step 2. Each deleted row was gone from the source by then.
+ *
+ * The table is not current until the end, and `earlier` is saved, so a crash repeats the steps. The
+ * DELETE commits by itself; its label tells its version from another writer's. */
+#include "client/mirror/partitions.h"
+
+#include <inttypes.h>
+
+#include "client/mirror/bounds.h"
+#include "client/mirror/stop.h"
+#include "client/mirror/writers.h"
+#include "common/base/ascii.h"
+#include "common/base/log.h"
+
+/* ---- New partitions ---- */
+
+/* Whether CREATE TABLE ... PARTITION OF made `c`, whose row of pg_inherits is `i`. ATTACH PARTITION
+ * updates all columns but the system's, so none would still be from the same command as ctid. A replay of
+ * the WAL sets cmin to 0, so that number counts only after this timeline's last checkpoint. */
+static const char WAS_NEVER_ATTACHED[] =
+    "EXISTS (SELECT FROM pg_attribute s JOIN pg_attribute a USING (attrelid), "
+    "pg_control_checkpoint() "
+    "  WHERE attrelid = c.oid AND s.attname = 'ctid' AND a.attnum > 0 AND NOT a.attisdropped "
+    "    AND s.xmin = i.xmin AND a.xmin = i.xmin AND s.xmax = 0 AND a.xmax = 0 AND a.cmin = s.cmin "
+    "    AND (a.cmin::text <> '0' OR age(i.xmin) <= age(split_part(next_xid, ':', 2)::xid) AND "
+    "      left(redo_wal_file, 8) = left(pg_walfile_name(pg_current_wal_lsn()), 8)))";
+
+/* Sets *reason unless the stream has all rows of a new partition. It does if the partition still has its
+ * first file, and that is empty or has always belonged to the table. */
+static int check_new(struct mirror *m, const struct mirror_table *table,
+                     const struct source_partition *partition, const char **reason)
+{
+    const int err = source_query(&m->catalog,
+                                 "SELECT pg_relation_size(oid) = 0, %s, inhparent "
+                                 "FROM pg_class c JOIN pg_inherits i ON inhrelid = oid "
+                                 "WHERE oid = '%u' AND pg_relation_filenode(oid) = oid",
+                                 WAS_NEVER_ATTACHED, partition->oid);
+    const uint32_t parent = (uint32_t)strtoul(source_text(&m->catalog, 2), NULL, 10);
+    const bool has_known_parent =
+        parent == table->oid || definition_has_partition(table->definition, parent);
+
+    if (!source_bool(&m->catalog, 0) && !(source_bool(&m->catalog, 1) && has_known_parent))
+        *reason = "a new partition has rows";
+    return err;
+}
+
+/* The definition as of the position, or of an earlier one. */
+static const struct definition *oldest_definition(const struct mirror_table *table)
+{
+    return table->earlier != NULL ? table->earlier : table->definition;
+}
+
+int partitions_check_definition(struct mirror *m, const struct mirror_table *table,
+                                const struct definition *to, const char **reason)
+{
+    const struct definition *oldest = oldest_definition(table);
+    struct source_partition partition;
+    int err = 0;
+
+    if (!bounds_can_delete(oldest, to))
+        *reason = "a partition was removed, and its rows cannot be found by its bounds";
+    for (const char *at = table->definition->partitions; source_partition_next(&at, &partition);)
+        if (!definition_has_partition(to, partition.oid) &&
+            !definition_has_partition(oldest, partition.oid))
+            *reason = "a partition was added and removed again";
+    for (const char *at = to->partitions;
+         err == 0 && *reason == NULL && source_partition_next(&at, &partition);)
+        if (partition.file != 0 && !definition_has_partition(table->definition, partition.oid))
+            err = check_new(m, table, &partition, reason);
+    return err;
+}
+
+/* The catalog does not show a partition that was added and removed between two looks at it. Nor does it
+ * show a TRUNCATE by the transaction that created the partition, which keeps the file. */
+void partitions_check_changes(struct mirror_table *table)
+{
+    const struct buf *list = &table->changes.partitions;
+    const char *reason = NULL;
+
+    for (size_t at = 0; at < list->len; at += sizeof(struct written_partition)) {
+        struct written_partition written;
+        struct source_partition partition;
+
+        memcpy(&written, list->data + at, sizeof written);
+        const bool is_present =
+            definition_find_partition(table->definition, written.oid, &partition);
+        if (!written.is_identified)
+            reason = "a partition had another replica identity";
+        else if (definition_has_partition(oldest_definition(table), written.oid))
+            table->has_written_removed |= !is_present;
+        else if (!is_present || !pg_xid_precedes(partition.attached_by, written.xid))
+            reason = "a new or removed partition had rows";
+    }
+    if (reason != NULL)
+        position_mark(table, TABLE_COPYING, reason);
+}
+
+/* ---- Removed partitions ---- */
+
+bool partitions_are_leaving(const struct mirror_table *table)
+{
+    return table->earlier != NULL && bounds_any_removed(table->earlier, table->definition);
+}
+
+/* Until DETACH CONCURRENTLY has ended, an older transaction may still commit rows of the partition. It
+ * may never end, so a brief mirror does not wait. */
+bool partitions_are_due(const struct mirror *m, const struct mirror_table *table, uint64_t lsn)
+{
+    return lsn >= table->altered_lsn && !table->is_leaving && partitions_are_leaving(table) &&
+           (!table->definition->is_detaching || m->is_brief);
+}
+
+enum search_result { FOUND_NONE, FOUND_SOME, SEARCH_AGAIN };
+
+/* Searches the source within the removed bounds. PostgreSQL reads only the partitions that overlap them,
+ * which is at most the default after a retention job. A search that fails counts as having found rows. */
+static int search_source(struct mirror *m, const struct mirror_table *table,
+                         enum search_result *result)
+{
+    const struct definition *d = table->definition;
+    struct buf column = BUF_INIT, condition = BUF_INIT;
+
+    source_append_name(&column, d->partition_key->name);
+    TG_CHECK_MEMORY(buf_cstr(&column) != NULL);
+    bounds_print_removed(table->earlier, d, buf_cstr(&column), true, &condition);
+    TG_CHECK_MEMORY(buf_cstr(&condition) != NULL);
+    source_query(&m->catalog,
+                 "SET LOCAL lock_timeout = '200ms'; SET LOCAL statement_timeout = '10s'; "
+                 "SELECT NOT EXISTS (SELECT FROM %s WHERE %s)",
+                 d->sql_name, condition.data);
+    buf_close(&condition);
+    buf_close(&column);
+    const char *state = PQresultErrorField(m->catalog.result, PG_DIAG_SQLSTATE);
+    const bool was_locked = state != NULL && strcmp(state, "55P03") == 0;
+    *result = source_bool(&m->catalog, 0) ? FOUND_NONE : FOUND_SOME;
+
+    /* After other DDL, the names may have meant another table or column. */
+    const int err = source_read_tables(&m->catalog, table->oid);
+    if (was_locked || strcmp(source_text(&m->catalog, LISTED_DEFINITION), d->text) != 0)
+        *result = SEARCH_AGAIN;
+    return err;
+}
+
+/* The label of a deletion that makes the table's next version. */
+static const char *next_label(const struct mirror_table *table, char label[LABEL_BYTES])
+{
+    snprintf(label, LABEL_BYTES, "mirror_delete_%" PRIu64 "_%" PRIu64, table->id,
+             table->version + 1);
+    return label;
+}
+
+/* Deletes the rows within the removed bounds. With a label, that makes a version even if there are none. */
+static int delete_rows(struct mirror *m, struct mirror_table *table)
+{
+    struct buf column = BUF_INIT, rest = BUF_INIT;
+    char label[LABEL_BYTES];
+
+    TG_CHECK(table->state != TABLE_CURRENT && m->lsn >= table->altered_lsn);
+    ascii_backquote(table->definition->partition_key->name, &column);
+    TG_CHECK_MEMORY(buf_cstr(&column) != NULL);
+    buf_printf(&rest, "WITH LABEL %s WHERE ", next_label(table, label));
+    bounds_print_removed(table->earlier, table->definition, buf_cstr(&column), m->keeps_instants,
+                         &rest);
+    TG_CHECK_MEMORY(buf_cstr(&rest) != NULL);
+    const int err = target_sql(&m->target, "DELETE FROM", mirror_table_destination(table),
+                               buf_cstr(&rest), NULL);
+    buf_close(&rest);
+    buf_close(&column);
+    if (err != 0)
+        return err;
+    log_info("mirror", "deleted the rows of removed partitions from table %s", table->name);
+    table->version++;
+    definition_free(table->earlier);
+    table->earlier = definition_parse(table->definition->text);
+    table->has_written_removed = false;
+    return 0;
+}
+
+int partitions_delete(struct mirror *m, struct mirror_table *table)
+{
+    enum search_result result = SEARCH_AGAIN;
+    uint64_t searched_lsn;
+    int err;
+
+    TG_CHECK(partitions_are_due(m, table, m->lsn) && m->target.txn[0] == '\0');
+    if (table->definition->is_detaching) {
+        position_mark(table, TABLE_COPYING, "a partition is still being detached");
+        return position_commit(m);
+    }
+    if ((err = writers_update_table(m, table)) == 0 && table->wait.writers.len == 0)
+        err = search_source(m, table, &result);
+    if (err != 0 || (err = position_stamp(m)) != 0 ||
+        (err = source_current_lsn(&m->catalog, &searched_lsn)) != 0)
+        return err;
+    if (result == FOUND_NONE)
+        err = stop_judge(m, table, delete_rows(m, table));
+    table->altered_lsn = searched_lsn;
+    table->is_unsaved = true;
+    if (err == TG_DATA_QUALITY)
+        position_mark(table, TABLE_COPYING, m->msg.text);
+    else if (err != 0)
+        return err;
+    else if (result == FOUND_SOME)
+        position_mark(table, TABLE_COPYING,
+                      "it may have new rows within the bounds of a removed partition");
+    return position_commit(m);
+}
+
+int partitions_recover(struct mirror *m, struct mirror_table *table)
+{
+    char label[LABEL_BYTES];
+    bool is_committed = false;
+
+    if (!partitions_are_leaving(table) ||
+        target_find(&m->target, mirror_table_destination(table)).version != table->version + 1)
+        return 0;
+    const int err = target_is_committed(&m->target, next_label(table, label), &is_committed);
+    table->version += is_committed;
+    return err;
+}
