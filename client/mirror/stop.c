@@ -123,14 +123,13 @@ bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *l
 }
 
 /* Neither side says whether a refusal will last. One counts as lasting if it recurs for some time,
- * although the cluster is ready and each attempt has begun with a commit to the position table. */
-int stop_judge(struct mirror *m, const struct mirror_table *table, int err)
+ * although all participants are alive and the position table accepts commits in between. */
+int stop_judge(struct mirror *m, const struct mirror_table *table, enum stop_step step, int err)
 {
-    struct stop_refusal *refusal = &m->refusals->slots[table->oid % STOP_REFUSALS_SLOTS];
+    struct stop_refusal *refusal = &m->refusals->slots[step][table->oid % STOP_REFUSALS_SLOTS];
     const uint64_t now_ms = clock_monotonic_ms(clock_system());
 
-    if (err == 0 && refusal->oid == table->oid && mirror_table_follows(table) &&
-        table->wait.failures == 0)
+    if (err == 0 && refusal->oid == table->oid)
         refusal->oid = 0;
     if (err != TG_REFUSED || m->msg.cause == CAUSE_NO_PRIVILEGE) /* on the whole database */
         return err;

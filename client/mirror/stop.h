@@ -10,13 +10,16 @@
 
 #include "client/mirror/mirror.h"
 
-/* The refusals of each table since its last success. They outlast the attempts, and start zeroed. */
+/* What was done to a table. One step may succeed each time while another is always refused. */
+enum stop_step { STEP_LOAD, STEP_COPY, STEP_STATEMENT, STEP_COUNT };
+
+/* The refusals of each step since its last success. They outlast the attempts, and start zeroed. */
 enum { STOP_REFUSALS_SLOTS = 61 };
 struct stop_refusals {
     struct stop_refusal {
         uint32_t oid, count;
         uint64_t first_ms;
-    } slots[STOP_REFUSALS_SLOTS]; /* by a remainder of the oid */
+    } slots[STEP_COUNT][STOP_REFUSALS_SLOTS]; /* by a remainder of the oid */
 };
 
 /* Adds the obstacles that PostgreSQL does not know to `list`, a copy of the result of
@@ -26,9 +29,9 @@ void stop_add_obstacles(const struct mirror *m, PGresult *list);
 bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *list, int row);
 /* Skips the table for an obstacle. Logs the reason if it is new to this attempt, and then returns true. */
 bool stop_skip(const struct mirror *m, struct mirror_table *table, const char *reason);
-/* Takes the result of loading, copying or renaming one table, and returns the result to act on.
+/* Takes the result of a step for one table, and returns the result to act on.
  * TG_REFUSED becomes TG_DATA_QUALITY if the refusal has lasted, and else TG_UNREACHABLE. */
-int stop_judge(struct mirror *m, const struct mirror_table *table, int err);
+int stop_judge(struct mirror *m, const struct mirror_table *table, enum stop_step step, int err);
 /* Forgets the failures of the tables in a list like that of --tables, which may be NULL.
  * TG_INVALID if an entry matches no selected table. */
 int stop_retry(struct mirror *m, const char *list);

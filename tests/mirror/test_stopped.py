@@ -149,9 +149,13 @@ def test_parent_is_reported_with_its_children(m):
 @pytest.mark.slow
 def test_table_that_tidegate_refuses(m):
     m.sync()
-    m.target("CREATE VIEW bad AS SELECT k FROM good")
-    m.source(BAD)
+    for name in "bad", "brief":
+        m.target(f"CREATE VIEW {name} AS SELECT k FROM good")
+    m.source(BAD, "CREATE TABLE brief (k int PRIMARY KEY)")
     m.start()
+    tide.wait_until("it is refused", lambda: "table brief is delayed" in m.log())
+    m.target("DROP VIEW brief")
+    wait_state(m, "brief", "current")
     tide.wait_until("it stops", lambda: m.states().get("bad") == "skipped", seconds=180)
     assert_others_follow(m)
     m.target("DROP VIEW bad")
