@@ -3,9 +3,11 @@
 
 import datetime
 import itertools
+import json
 import re
 import subprocess
 import zoneinfo
+from collections import Counter
 from pathlib import Path
 from urllib.parse import quote
 
@@ -41,6 +43,33 @@ def as_stored(name, kind):
 def print_row(row):
     """As repr() prints a row from pyarrow, which has another object for UTC than psycopg."""
     return repr(row).replace(repr(datetime.UTC), repr(zoneinfo.ZoneInfo("UTC")))
+
+
+def describe_difference(found, expected):
+    """The first difference between two results like that of Mirrored.expected(), or None."""
+    if found.keys() != expected.keys():
+        return f"found the tables {sorted(found)}, expected {sorted(expected)}"
+    for name, (columns, rows) in expected.items():
+        if found[name][0] != columns:
+            return f"table {name} has the columns {found[name][0]}, expected {columns}"
+        if found[name][1] != rows:
+            has, wants = Counter(found[name][1]), Counter(rows)
+            extra, absent = list(has - wants), list(wants - has)
+            text = f"{len(extra)} extra rows {extra[:3]}, and lacks {len(absent)} rows {absent[:3]}"
+            return f"table {name} has " + re.sub(r"(\w{40})\w+", r"\1...", text)[:4000]
+    return None
+
+
+def read_lake(lake, names=None):
+    """set.json, and the mirrored tables that have a snapshot in it, or those of them in `names`."""
+    found, tables = json.loads((lake / "_tidegate/set.json").read_text()), {}
+    assert not any(map(STAGING_NAME.fullmatch, [*found["tables"], *found["missing"]]))
+    for name, entry in found["tables"].items():
+        if name != "_mirror" and entry["snapshot_id"] != 0 and (not names or name in names):
+            folder = lake / entry["folder"].removesuffix("/renamed")
+            files = {str(p.relative_to(folder)): p.read_bytes() for p in folder.glob("*/*.*")}
+            tables[name] = iceberg_table.Table(files).read(entry["snapshot_id"])
+    return found, tables
 
 
 class Mirrored:
@@ -127,9 +156,21 @@ class Mirrored:
                 tables[name] = columns, sorted(map(print_row, connection.execute(query)))
         return tables
 
+    def copies(self, table):
+        """How many copies of the table have ended."""
+        return self.log().count(f"copied table {table}:")
+
+    def reported(self, problem):
+        """The tables that the status names under that problem."""
+        problems = self.cluster.status("/api/status")["problems"]
+        entries = (entry for p in problems if p["name"] == problem for entry in p["tables"])
+        return {entry["table"] for entry in entries if entry["db"] == self.db}
+
+    def listed_tables(self):
+        return self.cluster.status(f"/api/_tables?db={self.db}")["tables"]
+
     def table_names(self):
-        listed = self.cluster.status(f"/api/_tables?db={self.db}")["tables"]
-        return {entry["table"] for entry in listed} - {"_mirror"}
+        return {entry["table"] for entry in self.listed_tables()} - {"_mirror"}
 
     def staging_tables(self):
         return {name for name in self.table_names() if STAGING_NAME.fullmatch(name)}
@@ -149,10 +190,6 @@ class Mirrored:
         """Catches up, compares all values, and returns the tables that were copied."""
         output = self.run("--once", *flags)
         assert not self.staging_tables()
-        stored, expected = self.stored(), self.expected()
-        assert stored.keys() == expected.keys(), (stored.keys(), expected.keys())
-        for name, (columns, rows) in expected.items():
-            assert stored[name][0] == columns, (name, stored[name][0], columns)
-            for pair in itertools.zip_longest(stored[name][1], rows):
-                assert pair[0] == pair[1], (name, *(str(row)[:1000] for row in pair))
+        difference = describe_difference(self.stored(), self.expected())
+        assert not difference, difference
         return set(re.findall(r"copied table (.*):", output))

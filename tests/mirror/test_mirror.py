@@ -3,7 +3,6 @@
 
 import contextlib
 import itertools
-import json
 import pty
 import re
 import shutil
@@ -11,11 +10,9 @@ import signal
 import subprocess
 from pathlib import Path
 
-import psycopg
 import pyarrow.compute as pc
 import pytest
 
-import iceberg_table
 import tide
 from mirrored import Mirrored
 from postgres_server import Postgres
@@ -924,115 +921,3 @@ def test_crash_after_a_rename_whose_table_is_replaced(m):
     m.target("ALTER TABLE t RENAME TO u")
     m.source("DROP TABLE t; CREATE TABLE u (k int PRIMARY KEY); INSERT INTO u VALUES (2)")
     assert m.sync() == {"u"}
-
-
-class History:
-    """Draws statements. PostgreSQL refuses some of them, which are then rolled back."""
-
-    def __init__(self, random):
-        self.random, self.numbers = random, itertools.count(100)
-
-    def value(self, kind):
-        if kind == "text" and self.random.random() < 0.5:
-            return LARGE
-        return literal(self.random.choice([*VALUES.get(kind, ["1"]), None]))
-
-    def statement(self, connection):
-        pick, number = self.random.choice, next(self.numbers)
-        table, key = f"t{pick(range(5))}", pick(range(20))
-        listing = f"""SELECT attname, atttypid FROM pg_attribute
-            WHERE attrelid = to_regclass('{table}') AND attnum > 1 AND NOT attisdropped ORDER BY attnum"""
-        oids = connection.execute("SELECT unnest(%s::text[])::regtype::oid", [list(VALUES)])
-        kinds = dict(reversed([(oid, kind) for (oid,), kind in zip(oids, VALUES)]))
-        columns = [(name, kinds[oid]) for name, oid in connection.execute(listing)]
-        if not columns:
-            create = f"CREATE TABLE {table} (k int PRIMARY KEY, {ALL_TYPES})"
-            parts = (
-                f"CREATE TABLE p{number}_{i} PARTITION OF {table} FOR VALUES WITH (MODULUS 2, REMAINDER {i})"
-                for i in (0, 1)
-            )
-            keyless = f"CREATE TABLE {table} (k int, {ALL_TYPES}); ALTER TABLE {table} REPLICA IDENTITY FULL"
-            if table == "t4":
-                return keyless
-            return pick([create, create, f"{create} PARTITION BY HASH (k); {';'.join(parts)}"])
-        (column, kind), new = pick(columns), pick(list(VALUES))
-        if self.random.random() < 0.96:
-            insert = f"INSERT INTO {table} VALUES ({key}, {', '.join(self.value(k) for _, k in columns)})"
-            return pick(
-                [
-                    insert,
-                    insert,
-                    f"UPDATE {table} SET {column} = {self.value(kind)} WHERE k % 5 = {key % 5}",
-                    f"UPDATE {table} SET k = {pick(range(20))} WHERE k = {key}",
-                    f"DELETE FROM {table} WHERE k = {key}",
-                ]
-            )
-        clauses = [
-            f"ADD c{number} {new}",
-            f"ADD c{number} {new} DEFAULT {literal(pick(VALUES[new]))}",
-            f"DROP {column}",
-            f"RENAME {column} TO c{number}",
-            f"ALTER {column} TYPE {pick(['text', 'bigint'])}",
-            f"ALTER k TYPE {pick(['int', 'bigint'])} USING 19 - k",
-            f"REPLICA IDENTITY {'FULL' if table == 't4' else pick(['FULL', 'DEFAULT'])}",
-        ]
-        others = [
-            f"TRUNCATE {table}",
-            f"DROP TABLE IF EXISTS old; ALTER TABLE {table} RENAME TO old",
-        ]
-        return pick([*(f"ALTER TABLE {table} {clause}" for clause in clauses), *others])
-
-    def write(self, m, transactions):
-        with m.postgres.connect(m.db, prepare_threshold=None) as connection:
-            for _ in range(transactions):
-                with connection.transaction(force_rollback=self.random.random() < 0.1):
-                    for _ in range(self.random.randint(1, 8)):
-                        statement = self.statement(connection)
-                        with contextlib.suppress(psycopg.DatabaseError), connection.transaction():
-                            connection.execute(statement)
-
-
-def read_lake(lake):
-    tables = {}
-    for name, entry in json.loads((lake / "_tidegate/set.json").read_text())["tables"].items():
-        if name != "_mirror" and entry["snapshot_id"] != 0:
-            folder = lake / entry["folder"].removesuffix("/renamed")
-            files = {str(p.relative_to(folder)): p.read_bytes() for p in folder.glob("*/*.*")}
-            tables[name] = iceberg_table.Table(files).read(entry["snapshot_id"])
-    return tables
-
-
-@pytest.mark.parquet
-def test_random_history_with_kills(postgres, cluster, tmp_path):
-    random = tide.seeded_random(postgres.version)
-    history = History(random)
-    c = cluster(coordinators=3, participant=[f"export_folders={tmp_path}"])
-    lake = tmp_path / "lake"
-    flags = "--export", str(lake), "--property", "interval=5"
-    with mirrored(postgres, c) as m:
-        history.write(m, 40)
-        m.sync(*flags)
-        child = m.start(*flags)
-        for kill in range(30):
-            seen = tide.wait_until("it can be read", lambda: m.scan("_mirror")[1])
-            history.write(m, 5)
-            tide.wait_until("the mirror commits", lambda: m.scan("_mirror")[1] != seen)
-            history.write(m, random.randrange(15))
-            assert child.poll() is None
-            victim = random.choice([child, child, child, postgres, c.leader(), c.participants[0]])
-            victim.kill()
-            if victim is not child:
-                victim.start()
-                c.wait_ready()
-            if victim is child or child.poll() is not None:  # it gives up if it cannot even begin
-                child = m.start(*flags)
-            if kill % 3 == 2:  # a later copy would hide a difference
-                m.wait_equal()
-        m.sync()
-        m.run("--verify")
-        expected = m.expected()
-        assert sum(len(rows) for _, rows in expected.values()) > 10
-        with contextlib.suppress(tide.Timeout):
-            tide.wait_until("the lake is equal", lambda: read_lake(lake) == expected, every=1)
-        print(*m.target("SHOW EXPORT FOR lake"), sep="\n")
-        assert read_lake(lake) == expected
