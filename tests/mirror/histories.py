@@ -21,21 +21,25 @@ class History:
         self.numbers = itertools.count(100)
         self.states = []  # of the source, as Mirrored.expected() returns them
         self.checked_instants, self.checked_sets = set(), set()  # their times
+        self.connect()
         self.commit(
             "CREATE TABLE clock (k int PRIMARY KEY, n int); INSERT INTO clock VALUES (0, 0)"
         )
 
     # ---- Writing ----
 
+    def connect(self):
+        """Call it again after a restart of the source or a failover."""
+        self.connection = self.m.postgres.connect(self.m.db, prepare_threshold=None)
+
     @contextlib.contextmanager
     def transaction(self, rolls_back=False):
         """Yields a connection, and records the state after the commit."""
-        with self.m.postgres.connect(self.m.db, prepare_threshold=None) as connection:
-            with connection.transaction(force_rollback=rolls_back):
-                yield connection
-                connection.execute(f"UPDATE clock SET n = {len(self.states)}")
+        with self.connection.transaction(force_rollback=rolls_back):
+            yield self.connection
+            self.connection.execute(f"UPDATE clock SET n = {len(self.states)}")
         print("ROLLBACK" if rolls_back else "COMMIT", "-- state", len(self.states))
-        state = self.m.expected()
+        state = self.m.expected(self.connection)
         for _, rows in state.values():
             rows[:] = map(sys.intern, rows)  # most rows are in many states
         self.states.append(state)
@@ -69,7 +73,7 @@ class History:
     def check_tidegate(self):
         """Checks the tables that the last commit marks as current. Returns that commit's time."""
         m = self.m
-        position, time = m.scan("_mirror")
+        position, time = m.scan("_mirror", "&columns=name,state,table_id")
         if time in self.checked_instants:
             return time
         current = [row for row in position.to_pylist() if row["name"] and row["state"] == "current"]

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A PostgreSQL database and its mirror. The comparison shares no code with --verify."""
 
+import contextlib
 import datetime
 import itertools
 import json
@@ -134,12 +135,13 @@ class Mirrored:
 
     def states(self, query=""):
         """By table; None is the database."""
-        return {row["name"]: row["state"] for row in self.scan("_mirror", query)[0].to_pylist()}
+        rows, _ = self.scan("_mirror", f"&columns=name,state{query}")
+        return {row["name"]: row["state"] for row in rows.to_pylist()}
 
     def wait_current(self):
         tide.wait_until("the copy has ended", lambda: self.states().get(None) == "current")
 
-    def expected(self):
+    def expected(self, connection=None):
         """The tables of `public`, as iceberg_table.canonical() would return them."""
         listing = """SELECT relname, oid::regclass::text, array_agg(attname ORDER BY attnum),
                 array_agg(CASE WHEN attndims > 0 AND attnum IN (SELECT unnest(indkey) FROM pg_index
@@ -149,7 +151,8 @@ class Mirrored:
             WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'p')
                 AND NOT relispartition GROUP BY 1, 2"""
         tables = {}
-        with self.postgres.connect(self.db) as connection:
+        with contextlib.ExitStack() as stack:
+            connection = connection or stack.enter_context(self.postgres.connect(self.db))
             connection.execute(PLAIN_OUTPUT)
             for name, quoted, columns, kinds in connection.execute(listing).fetchall():
                 query = f"SELECT {', '.join(map(as_stored, columns, kinds))} FROM {quoted}"

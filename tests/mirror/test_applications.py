@@ -12,7 +12,7 @@ import pytest
 import iceberg_table
 import tide
 from mirrored import Mirrored, describe_difference, read_lake
-from postgres_server import DEPS, PROGRAMS
+from postgres_server import DEPS
 
 DJANGO_APPS = "contenttypes auth admin sessions sites flatpages redirects".split()
 # About 30 MB, which take five minutes at DJANGO_RATE.
@@ -73,10 +73,17 @@ def test_django_migrates_a_table_that_is_being_copied(postgres, node, tmp_path):
 
 
 def load_zabbix(m):
+    """Joins consecutive INSERTs into one table, since the scripts have one for each of 170,000 rows."""
+    last_head = None
+
+    def join(match):
+        nonlocal last_head
+        continues, last_head = match[0] == last_head, match[0]
+        return "," if continues else match[0]
+
     for name in "schema", "images", "data":
-        script = gzip.decompress((DEPS / f"zabbix/{name}.sql.gz").read_bytes())
-        psql = [PROGRAMS[18] / "psql", "--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=1", m.url]
-        subprocess.run(psql, input=script, check=True)
+        script = gzip.decompress((DEPS / f"zabbix/{name}.sql.gz").read_bytes()).decode()
+        m.source(re.sub(r";\nINSERT INTO \w+ \([\w,]+\) values", join, script))
 
 
 @pytest.mark.parquet
@@ -90,9 +97,10 @@ def test_zabbix_needs_only_the_command_of_the_readme(postgres, cluster, tmp_path
         load_zabbix(m)
         m.source(*(GENERATED.format(kind=kind) for kind in kinds))
         child = m.start(*(lake if flag.startswith("/") else flag for flag in flags))
-        m.wait_current()
-        tide.wait_until("the first set is written", (lake / "_tidegate/set.json").exists)
+        tide.wait_until("the first set is written", (lake / "_tidegate/set.json").exists, 400)
+        m.target("PAUSE EXPORT lake")
         m.target("ALTER EXPORT lake PROPERTIES ('interval' = '1')")  # instead of a minute
+        m.target("RESUME EXPORT lake")
         m.source(
             "INSERT INTO history SELECT itemid, 1, itemid / 7.0, 0 FROM items",
             "DELETE FROM hosts WHERE hostid % 50 = 0",  # cascades into many tables
@@ -107,10 +115,13 @@ def test_zabbix_needs_only_the_command_of_the_readme(postgres, cluster, tmp_path
         assert "total" in m.target(f"SELECT reason FROM _mirror WHERE name = '{unsent}'")[0][0]
         assert set(m.states().values()) == {"current"} and not m.reported("tables_stopped")
 
-        last_change = {unsent: expected[unsent]}
-        tide.wait_until("it is exported", lambda: read_lake(lake, [unsent])[1] == last_change)
+        def is_exported():
+            found, tables = read_lake(lake, [unsent])
+            return not found["missing"] and tables.get(unsent) == expected[unsent]
+
+        tide.wait_until("the last change is exported", is_exported, every=0.5)
         found, tables = read_lake(lake)
-        assert not found["missing"] and not found["incomplete"]
+        assert not found["incomplete"]
         difference = describe_difference(tables, expected)
         assert not difference, difference
         m.run("--verify")

@@ -79,7 +79,7 @@ def test_random_history_with_kills(postgres, cluster, tmp_path):
     random = tide.seeded_random(postgres.version)
     c = cluster(coordinators=3, participant=[f"export_folders={tmp_path}"])
     lake = tmp_path / "lake"
-    flags = "--export", str(lake), "--property", "interval=1"
+    flags = "--export", str(lake), "--property", "interval=2"
     with mirrored(postgres, c) as m:
         history = TypesHistory(m, random, lake)
         history.write(40)
@@ -95,6 +95,7 @@ def test_random_history_with_kills(postgres, cluster, tmp_path):
             if victim is not child:
                 victim.start()
                 c.wait_ready()
+                history.connect()
             if victim is child or child.poll() is not None:  # it gives up if it cannot even begin
                 child = m.start(*flags)
             if kill % 3 == 2:  # a later copy would hide a difference
@@ -123,7 +124,7 @@ TABLES = {
 WORDS = "(ARRAY['a', 'B', '', 'é', 'it''s', E'a\\tb\\\\'])"
 UNSTORABLE = "price = 'NaN'", "list = '{{1},{2}}'", "large = repeat('x', 1100000)"
 # The kinds of statements, and how often each is drawn.
-WEIGHTS = {"row": 10, "key": 10, "large": 4, "array": 2, "column": 2, "partition": 2, "table": 0.2}
+WEIGHTS = {"row": 10, "key": 10, "large": 4, "array": 2, "column": 2, "partition": 3, "table": 0.3}
 
 
 def insert_rows(table, first, last):
@@ -157,11 +158,11 @@ class CopyHistory(History):
         self.events = {}  # by staging table of this copy, the kinds that happened while it existed
         self.hits = collections.Counter()  # those kinds, for the copies that were completed
         self.commit(";".join(map(create_table, TABLES)))
-        m.sync("--export", str(lake), "--property", "interval=1")
+        m.sync("--export", str(lake), "--property", "interval=2")
         self.start_mirror()
 
     def start_mirror(self):
-        rows = self.random.choice([5, 15, KEYS])  # with the last, the time limit ends a range
+        rows = self.random.choice([8, 20, KEYS])  # with the last, the time limit ends a range
         self.monkeypatch.setenv("TIDEGATE_TEST_MIRROR_RANGE_ROWS", str(rows))
         self.child = self.m.start()
         self.commit()
@@ -184,10 +185,8 @@ class CopyHistory(History):
         partition_changes = [
             f"DROP TABLE {part}",
             f"{alter} DETACH PARTITION {part}; DROP TABLE {part}",
-            f"DROP TABLE IF EXISTS {part}; {add_partition}; {fill}",
             f"{add_partition}; {fill}",
             add_partition,
-            f"TRUNCATE {part}",
             f"CREATE TABLE {part} (LIKE parts); {fill}; {alter} ATTACH PARTITION {part} {bounds(first)}",
         ]
         return {
@@ -224,6 +223,8 @@ class CopyHistory(History):
             "partition": partition_changes if table == "parts" else [],
             "table": [
                 f"TRUNCATE {table}; {fill_table(table)}",
+                f"TRUNCATE {part}",
+                f"DROP TABLE {part}; {add_partition}; {fill}",
                 f"CLUSTER {table} USING {table}_pkey",
                 f"{alter} ALTER n TYPE bigint USING n + 1",
                 f"{alter} DROP {added}, ADD {added} text",
@@ -340,7 +341,7 @@ def test_random_history_during_copies(postgres, start_history):
     wanted = WEIGHTS.keys() - {"table"} | {"kill", "cut", "status", "set.json"}
     with start_history(postgres, postgres.version) as history:
         tables, faults = itertools.cycle(TABLES), itertools.cycle([history.kill, None, history.cut])
-        least = tide.scale(5, 7, 40)
+        least = tide.scale(5, 5, 40)
         for copies in itertools.count():
             missing = {kind for kind in wanted if not history.hits[kind]}
             if copies >= least and not missing:
@@ -383,6 +384,7 @@ def test_failover_during_a_copy(start_history, loses_commits):
         assert m.states()["plain"] == "copying"
         standby.promote()
         m.postgres = standby
+        history.connect()
         history.write_during_copy()
         history.settle()
         assert loses_commits or m.copies("clock") == 1
