@@ -471,7 +471,7 @@ int column_rules_add_partition(struct mirror *m, uint32_t table, uint32_t partit
     int err = source_set(&m->catalog, "parent", known != NULL ? known->name : "");
     if (err == 0)
         err = update_rules(m, changes);
-    m->has_new_rules = true;
+    m->is_list_stale = true;
     return err != 0 ? err : keep_rules(m);
 }
 

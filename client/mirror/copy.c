@@ -141,6 +141,7 @@ static int note_failure(struct mirror *m, struct mirror_table *table, int err)
     }
     if (err != TG_STALE && err != TG_UNREACHABLE)
         return err;
+    m->is_list_stale |= err == TG_STALE; /* the catalog's hash does not show every change */
     if (err == TG_UNREACHABLE || wait->failures >= RETRY_DOUBLINGS_MAX)
         report_delay(table, m->msg.text);
     wait->retry_ms =
@@ -263,9 +264,14 @@ static int load_from_snapshot(struct mirror *m, struct mirror_table *table)
     return err;
 }
 
+/* Rule 1 holds here too: a snapshot does not wait for a transaction that begins during its creation,
+ * and an administrator may publish the table after that transaction has written it. */
 static bool wants_snapshot(const struct mirror_table *table)
 {
-    return is_ready(table) && mirror_table_needs_snapshot(table) && has_unread_rows(table);
+    const bool has_start = table->staging != NULL || table->wait.start_lsn != 0;
+
+    return is_ready(table) && has_start && mirror_table_needs_snapshot(table) &&
+           has_unread_rows(table);
 }
 
 /* The stream stops while a snapshot is created. So that begins only when the transactions that ran at

@@ -155,7 +155,7 @@ struct mirror {
 
     char catalog_hash[48];
     uint64_t catalog_lsn; /* after all DDL that it has seen; 0 until it is needed */
-    bool has_new_rules;   /* for columns; the tables must be compared again */
+    bool is_list_stale;   /* the tables must be compared again, even if that hash is unchanged */
     bool is_reconciling;  /* so new tables may be missing */
     uint64_t saved_ms, reported_ms;
     bool has_progressed;

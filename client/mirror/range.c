@@ -169,6 +169,22 @@ static void print_moved_rows(struct range *r, struct buf *out)
     buf_append_u8(out, ')');
 }
 
+/* Appends a condition that divides by zero, when the statement is planned, if the table's name has come
+ * to mean another table. ALTER SCHEMA ... RENAME can do that despite the lock and the snapshot. */
+static void print_name_check(const struct mirror_table *table, struct buf *out)
+{
+    buf_append_str(out, " AND 1 / (");
+    source_append_literal(out, table->definition->sql_name);
+    buf_printf(out, "::regclass = '%u'::oid)::int = 1", table->oid);
+}
+
+static bool has_failed_name_check(const struct source *source)
+{
+    const char *state = PQresultErrorField(source->result, PG_DIAG_SQLSTATE);
+
+    return state != NULL && strcmp(state, "22012") == 0;
+}
+
 static int start_statement(struct range *r)
 {
     const struct definition *d = r->table->definition;
@@ -179,6 +195,7 @@ static int start_statement(struct range *r)
                    d->is_partitioned
                        ? "t WHERE (t.tableoid IN (SELECT inhrelid FROM pg_inherits)) IS TRUE"
                        : "t WHERE true");
+    print_name_check(r->table, &clauses);
     if (r->kind == RANGE_NEXT)
         print_next_rows(r, &clauses);
     else if (r->kind == RANGE_MOVED)
@@ -186,6 +203,8 @@ static int start_statement(struct range *r)
     TG_CHECK_MEMORY(buf_cstr(&clauses) != NULL);
     const int err = source_copy_start(r->source, d, buf_cstr(&clauses));
     buf_close(&clauses);
+    if (has_failed_name_check(r->source))
+        return tg_fail(&r->m->msg, TG_STALE, "its schema was renamed");
     r->is_reading = true;
     r->received = 0;
     r->statement_ms = mirror_now_ms();

@@ -263,7 +263,7 @@ static int list_tables(struct mirror *m, PGresult **list, bool *have_rules_chang
     TG_CHECK_MEMORY(*list != NULL);
     stop_add_obstacles(m, *list);
     *have_rules_changed |= have_exclusions_changed;
-    m->has_new_rules = m->has_new_commands = false;
+    m->is_list_stale = m->has_new_commands = false;
     return source_query(&m->catalog, "COMMIT");
 }
 
@@ -351,7 +351,7 @@ int reconcile_tables(struct mirror *m)
     m->source_lsn = source_parse_lsn(source_text(&m->catalog, 2));
     m->retained_bytes = (uint64_t)MAX(0, strtoll(source_text(&m->catalog, 3), NULL, 10));
     const bool has_new_failure = position_count(m, TABLE_SKIPPED) != m->skipped_count;
-    if (strcmp(hash, m->catalog_hash) != 0 || has_new_failure || m->has_new_rules ||
+    if (strcmp(hash, m->catalog_hash) != 0 || has_new_failure || m->is_list_stale ||
         reconcile_is_due(m))
         err = compare_source(m);
     memcpy(m->catalog_hash, hash, sizeof hash);

@@ -22,7 +22,7 @@ struct target_table {
 /* Runs "VERB `name` REST `other`". A NULL name is the database; `other` may be NULL. */
 int target_sql(struct target *target, const char *verb, const char *name, const char *rest,
                const char *other);
-/* Appends a text that is equal for tables with the same names, types and key columns. */
+/* Appends a text that is equal for tables with the same columns, types and key, in the same order. */
 int target_describe(struct target *target, const char *name, struct buf *out);
 /* Fetches the list that target_find() searches. */
 int target_list(struct target *target);
