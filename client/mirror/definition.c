@@ -342,12 +342,15 @@ int definition_append_copy_line(const struct definition *d, struct slice line,
     if (row->count != d->count)
         return tg_fail(msg, TG_CORRUPT, "PostgreSQL sent %u instead of %u columns of table %s",
                        row->count, d->count, d->name);
-    for (uint32_t i = 0, field_index = 0; err == 0 && i < d->count; i++) {
+    for (uint32_t i = 0, field_index = 0; i < d->count; i++) {
         struct pg_value value;
 
-        err = definition_convert_value(d, row->values, i, &value, &scratch, invalid_count, msg);
-        if (value.text.data == row->values[i].text.data)
+        if (row->values[i].kind != PG_TEXT ||
+            value_is_ready(&d->columns[i].format, row->values[i].text))
             continue;
+        err = definition_convert_value(d, row->values, i, &value, &scratch, invalid_count, msg);
+        if (err != 0)
+            break;
         for (; field_index < i; field_index++)
             field = find_field_end(line, field) + 1;
         buf_append(out, pending, (size_t)(field - pending));

@@ -48,8 +48,9 @@ static struct slice reprint(struct column_type type, struct slice text, char out
 }
 
 /* Whether a type from --as-type holds the value. Text must come back as it was, or else the keys '7'
- * and '007' would become one. */
-static bool fits_chosen(const struct value_format *format, struct slice text)
+ * and '007' would become one. Inlined, it would slow down the check of every other value. */
+static __attribute__((noinline)) bool fits_chosen(const struct value_format *format,
+                                                  struct slice text)
 {
     char bytes[TYPE_TEXT_MAX];
     const struct slice printed = reprint(format->scalar, text, bytes);
@@ -58,7 +59,7 @@ static bool fits_chosen(const struct value_format *format, struct slice text)
 }
 
 /* Checks a value or an element. A default type lacks only a few values, which show without parsing. */
-static enum value_fault check_scalar(const struct value_format *format, struct slice text)
+static inline enum value_fault check_scalar(const struct value_format *format, struct slice text)
 {
     if (format->is_chosen)
         return fits_chosen(format, text) ? VALUE_FITS : VALUE_NOT_OF_TYPE;
@@ -78,6 +79,11 @@ static enum value_fault check_scalar(const struct value_format *format, struct s
     default:
         return text.len <= STRING_BYTES_MAX ? VALUE_FITS : VALUE_TOO_LONG;
     }
+}
+
+bool value_is_ready(const struct value_format *format, struct slice text)
+{
+    return format->delimiter == 0 && check_scalar(format, text) == VALUE_FITS;
 }
 
 /* ---- Lists ---- */

@@ -33,6 +33,8 @@ bool value_parse_type(struct slice name, struct column_type *type);
  * replaces the contents of `scratch`. After a fault, *text is unchanged. */
 enum value_fault value_convert(const struct value_format *format, struct slice *text,
                                struct buf *scratch);
+/* Whether value_convert() would accept the value and leave it as it is. Faster than calling that. */
+bool value_is_ready(const struct value_format *format, struct slice text);
 /* Returns a value of a row that Tidegate has sent as JSON. The result points into that row, or for
  * a list into `scratch`, whose contents it replaces. */
 struct pg_value value_from_stored(const struct json_value *stored, struct buf *scratch);
