@@ -62,7 +62,7 @@ const char *definition_needs_copy(const struct definition *from, const struct de
 /* Whether changes from the time between the two definitions may not fit `to`. */
 bool definition_is_altered(const struct definition *from, const struct definition *to);
 /* Appends the clauses of ALTER TABLE, each with a NUL. Returns false if the keys differ. Here and below,
- * `keeps_instants` is as in struct mirror. */
+ * `keeps_instants` is from mirror_keeps_instants(). */
 bool definition_print_changes(const struct definition *from, const struct definition *to,
                               bool keeps_instants, struct buf *out);
 /* Appends what follows the name in CREATE TABLE. `bytes` is the size of the table. */

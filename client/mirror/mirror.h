@@ -141,9 +141,6 @@ struct mirror {
     struct source_commit last; /* the stream has no other between it and `lsn` */
     char source_id[64];        /* of the cluster and the database */
     uint64_t timeline;
-    /* A timestamptz becomes a TIMESTAMP, and the tables are in UTC. False for good in a mirror that
-     * release 0.3 began, where it becomes a DATETIME. */
-    bool keeps_instants;
     struct stamp stamp;           /* see position_stamp() */
     uint64_t publication_version; /* see publication.h; 0 if release 0.3 has saved the position */
     uint64_t written_version; /* of the position table, according to the row that was read; or 0 */
@@ -165,6 +162,12 @@ struct mirror {
     uint64_t copied_bytes;
     struct tg_errmsg msg;
 };
+
+/* Whether a timestamptz becomes a TIMESTAMP, and the tables are in UTC; see SETTING_TYPES. */
+static inline bool mirror_keeps_instants(const struct mirror *m)
+{
+    return m->settings[SETTING_TYPES][0] != '\0';
+}
 
 #define FOR_EACH_TABLE(table, m) \
     for (struct mirror_table *table = (m)->tables; table != NULL; table = table->hh.next)

@@ -169,8 +169,8 @@ static int delete_rows(struct mirror *m, struct mirror_table *table)
     ascii_backquote(table->definition->partition_key->name, &column);
     TG_CHECK_MEMORY(buf_cstr(&column) != NULL);
     buf_printf(&rest, "WITH LABEL %s WHERE ", next_label(table, label));
-    bounds_print_removed(table->earlier, table->definition, buf_cstr(&column), m->keeps_instants,
-                         &rest);
+    bounds_print_removed(table->earlier, table->definition, buf_cstr(&column),
+                         mirror_keeps_instants(m), &rest);
     TG_CHECK_MEMORY(buf_cstr(&rest) != NULL);
     const int err = target_sql(&m->target, "DELETE FROM", mirror_table_destination(table),
                                buf_cstr(&rest), NULL);

@@ -177,7 +177,6 @@ static void read_settings(struct mirror *m, const char *text)
                               .in_comment = client_json_uint(root, "stamp")};
     m->publication_version = client_json_uint(root, "publication_version");
     m->written_version = client_json_uint(root, "version");
-    m->keeps_instants = client_json_str(root, "types", "")[0] != '\0';
     m->has_copy_columns = client_json_uint(root, "copy_columns") != 0;
     m->last.lsn = client_json_uint(root, "commit_lsn");
     m->last.us = client_json_uint(root, "commit_us");
@@ -241,7 +240,6 @@ int position_read(struct mirror *m)
     const int err = target_list(&m->target);
 
     position_clear(m);
-    m->keeps_instants = true; /* unless the position table says otherwise */
     if (err != 0)
         return m->msg.cause == CAUSE_UNKNOWN_DATABASE ? 0 : err;
     m->position = target_find(&m->target, POSITION_TABLE);

@@ -145,7 +145,7 @@ static int follow_name(struct mirror *m, struct mirror_table *table, const char 
 int reconcile_columns(struct mirror *m, struct mirror_table *table, const struct definition *to)
 {
     struct buf clauses = BUF_INIT;
-    int err = definition_print_changes(table->definition, to, m->keeps_instants, &clauses)
+    int err = definition_print_changes(table->definition, to, mirror_keeps_instants(m), &clauses)
                   ? 0
                   : tg_fail(&m->msg, TG_REFUSED, "its key has changed");
 
@@ -173,7 +173,7 @@ static int follow_definition(struct mirror *m, struct mirror_table *table,
     if (reason == NULL && table->earlier != NULL)
         reason = definition_needs_copy(table->earlier, to);
     int err = reason == NULL ? partitions_check_definition(m, table, to, &reason) : 0;
-    definition_print_changes(table->definition, to, m->keeps_instants, &clauses);
+    definition_print_changes(table->definition, to, mirror_keeps_instants(m), &clauses);
     TG_CHECK_MEMORY(clauses.err == 0);
     if (err == 0 && reason == NULL &&
         (clauses.len > 0 || definition_is_altered(table->definition, to))) {

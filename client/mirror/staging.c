@@ -34,7 +34,7 @@ static int create_table(struct mirror *m, const char *name, const struct definit
 {
     struct buf text = BUF_INIT;
 
-    definition_print(d, bytes, m->keeps_instants, is_exported, &text);
+    definition_print(d, bytes, mirror_keeps_instants(m), is_exported, &text);
     TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
     const int err = target_sql(&m->target, "CREATE TABLE", name, buf_cstr(&text), NULL);
     buf_close(&text);
