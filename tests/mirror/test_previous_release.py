@@ -14,7 +14,9 @@ TABLES = """CREATE TYPE mood AS ENUM ('sad');
     CREATE TABLE p0 PARTITION OF p FOR VALUES FROM (0) TO (10);
     CREATE TABLE p1 PARTITION OF p DEFAULT;
     CREATE TABLE whole (k int NOT NULL UNIQUE, v int); ALTER TABLE whole REPLICA IDENTITY FULL"""
-WRITE = """UPDATE t SET k = k * 10; UPDATE p SET k = k * 10; UPDATE whole SET k = k * 10;
+MOVE = "SET k = 10 + (SELECT count(*) FROM t) WHERE k = 1"
+WRITE = f"UPDATE t {MOVE}; UPDATE p {MOVE}; UPDATE whole {MOVE};"
+WRITE += """
     INSERT INTO t VALUES (1, '{{1},{2}}', '2026-01-01 00:30+01', 'infinity', 'SECRET', 'sad', '{}');
     INSERT INTO p VALUES (1, '{a}'); INSERT INTO whole VALUES (1, 1)"""
 FLAGS = "--as-text", "t.day", "--as-null", "t.ssn"
