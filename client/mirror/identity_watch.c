@@ -9,6 +9,8 @@
 #include "client/mirror/mirror.h"
 #include "common/base/log.h"
 
+enum { LOCK_WAIT_MS = 2000 };
+
 struct identity_watch {
     const char *url;
     char slot[64];
@@ -35,7 +37,7 @@ static void *watch(void *data)
             usleep(20000);
         int err = source.conn == NULL ? source_open(&source, w->url, false, settings, &msg) : 0;
         if (err == 0 && (err = source_query(&source, "%s", UNIDENTIFIED)) == 0)
-            err = source_alter_publication(&source, w->slot, "DROP");
+            err = source_alter_publication(&source, w->slot, "DROP", LOCK_WAIT_MS);
         if (err != 0 && !has_failed)
             log_warn("mirror",
                      "could not check publication %s for tables without a replica identity: %s",

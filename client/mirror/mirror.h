@@ -59,6 +59,7 @@ struct mirror_table {
     char note[TG_ERRMSG_MAX]; /* LISTED_NOTE, which is saved as the reason of a current table */
     uint64_t listed_hash;     /* of its definition in the source */
     uint64_t failed_hash;     /* that hash at position_stop(); 0 after position_mark() */
+    uint64_t retry_us;        /* when that failure is forgotten, since 1970; 0 for never */
 
     /* If this is not NULL, `id`, `version` and `definition` describe the staging table. */
     struct staging *staging;
@@ -147,6 +148,7 @@ struct mirror {
     uint64_t source_lsn;      /* the end of its WAL */
     uint64_t lag_ms, retained_bytes;
 
+    uint64_t next_look_ms;  /* at the catalog, even if it is unchanged; 0 for never */
     unsigned skipped_count; /* after the last look at the catalog */
     bool has_new_commands;  /* for an administrator; that look prints them */
 

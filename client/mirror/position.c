@@ -14,11 +14,12 @@
 enum { VISIBLE_POLLS = 600, VISIBLE_POLL_US = 50000 };
 
 static const char *const STATES[] = {"copying", "skipped", "altering", "current", "removed"};
-#define COPY_COLUMNS "copy STRING, copy_definition STRING" /* which release 0.3 lacks */
+/* The columns that release 0.3 lacks. */
+#define ADDED_COLUMNS "copy STRING, copy_definition STRING, failed_hash BIGINT, retry_us BIGINT"
 static const char COLUMNS[] =
     "(oid BIGINT NOT NULL, name STRING, state STRING, reason STRING, lsn STRING, lag_ms BIGINT, "
     "lag_bytes BIGINT, retained_bytes BIGINT, table_id BIGINT, table_version BIGINT, "
-    "definition STRING, earlier STRING, altered_lsn BIGINT, " COPY_COLUMNS ") UNIQUE KEY(oid) "
+    "definition STRING, earlier STRING, altered_lsn BIGINT, " ADDED_COLUMNS ") UNIQUE KEY(oid) "
     "DISTRIBUTED BY HASH(oid) BUCKETS 1 "
     "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')";
 
@@ -60,7 +61,7 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
         table->state = state;
         snprintf(table->reason, sizeof table->reason, "%s", reason);
     }
-    table->failed_hash = 0;
+    table->failed_hash = table->retry_us = 0;
     table->is_unsaved = true;
     if (state != TABLE_ALTERING) {
         definition_free(table->earlier);
@@ -82,7 +83,9 @@ void position_stop(struct mirror_table *table, const char *reason)
     buf_append_u8(&text, ')');
     TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
     log_warn("mirror", "table %s is not mirrored: %s", table->name, buf_cstr(&text));
+    const uint64_t retry_us = table->retry_us; /* from stop_judge() */
     position_mark(table, TABLE_SKIPPED, buf_cstr(&text));
+    table->retry_us = retry_us;
     table->failed_hash = table->listed_hash;
     buf_close(&text);
 }
@@ -219,7 +222,8 @@ static bool read_row(void *data, const struct json_value *row)
     const bool is_altering = table->id != 0 && strcmp(state, STATES[TABLE_ALTERING]) == 0;
     if (strcmp(state, STATES[TABLE_SKIPPED]) == 0) {
         position_mark(table, TABLE_SKIPPED, reason);
-        table->failed_hash = client_json_uint(row, "altered_lsn");
+        table->failed_hash = client_json_uint(row, "failed_hash");
+        table->retry_us = client_json_uint(row, "retry_us");
     } else {
         position_mark(table, is_altering ? TABLE_ALTERING : TABLE_COPYING, reason);
     }
@@ -273,7 +277,7 @@ int position_take(struct mirror *m)
     if (m->has_copy_columns)
         return 0;
     err = target_sql(&m->target, "ALTER TABLE", POSITION_TABLE,
-                     "ADD COLUMN IF NOT EXISTS (" COPY_COLUMNS ")", NULL);
+                     "ADD COLUMN IF NOT EXISTS (" ADDED_COLUMNS ")", NULL);
     return err != 0 ? err : position_read(m);
 }
 
@@ -375,10 +379,9 @@ static int print_rows(void *data, struct buf *out, uint64_t *rows)
             json_member_str(&writer, "definition",
                             original.definition != NULL ? original.definition->text : "");
             json_member_str(&writer, "earlier", table->earlier != NULL ? table->earlier->text : "");
-            /* The hash shares a column, so that the table keeps the columns of release 0.3. */
-            json_member_uint(&writer, "altered_lsn",
-                             table->state == TABLE_SKIPPED ? table->failed_hash
-                                                           : table->altered_lsn);
+            json_member_uint(&writer, "altered_lsn", table->altered_lsn);
+            json_member_uint(&writer, "failed_hash", table->failed_hash);
+            json_member_uint(&writer, "retry_us", table->retry_us);
         }
         json_writer_object_end(&writer);
         buf_append_u8(out, '\n');

@@ -5,6 +5,8 @@
 
 #include "common/base/check.h"
 
+enum { LOCK_WAIT_MS = 50 }; /* no table follows meanwhile */
+
 /* Runs the statements that `query` returns as one value. Does nothing if it returns no row. */
 static int run_returned(struct source *source, const char *query)
 {
@@ -47,10 +49,21 @@ int publication_prepare(struct source *source, uint64_t *version)
     return 0;
 }
 
+/* Applies `action` to the tables of the last result, and sets *is_locked if a lock prevents one. */
+static int alter_unlocked(struct source *source, const char *name, const char *action,
+                          bool *is_locked)
+{
+    const int err = source_alter_publication(source, name, action, LOCK_WAIT_MS);
+
+    *is_locked |= err == TG_BUSY;
+    return err == TG_BUSY ? 0 : err;
+}
+
 /* A table that awaits an administrator's commands is neither added nor dropped. */
 static int set_tables(struct source *source, const char *name, const PGresult *list)
 {
     struct buf wanted = BUF_INIT, added = BUF_INIT;
+    bool is_locked = false;
 
     for (int i = 0; i < PQntuples(list); i++) {
         if (!PQgetisnull(list, i, LISTED_OBSTACLE))
@@ -66,15 +79,15 @@ static int set_tables(struct source *source, const char *name, const PGresult *l
                            "ON prpubid = p.oid WHERE pubname = '%s' AND prrelid <> ALL ('{0%s}')",
                            name, wanted.data);
     if (err == 0)
-        err = source_alter_publication(source, name, "DROP");
+        err = alter_unlocked(source, name, "DROP", &is_locked);
     if (err == 0)
         err = source_query(source, "SELECT oid::regclass FROM pg_class WHERE oid = ANY ('{0%s}')",
                            added.data);
     if (err == 0)
-        err = source_alter_publication(source, name, "ADD");
+        err = alter_unlocked(source, name, "ADD", &is_locked);
     buf_close(&wanted);
     buf_close(&added);
-    return err;
+    return err == 0 && is_locked ? TG_BUSY : err;
 }
 
 int publication_follow(struct source *source, uint64_t version, const PGresult *list)

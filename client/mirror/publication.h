@@ -27,7 +27,8 @@ int publication_read(struct source *source, struct publication *publication);
  * Call it before creating the slot. Sets *version. */
 int publication_prepare(struct source *source, uint64_t *version);
 /* Makes the mirror's own publication have exactly the tables of `list`, a result of
- * source_read_tables(), that have no obstacle. TG_CONFLICT unless the publication still has `version`. */
+ * source_read_tables(), that have no obstacle. TG_CONFLICT unless the publication still has `version`.
+ * TG_BUSY if it has done so except for tables that are locked. */
 int publication_follow(struct source *source, uint64_t version, const PGresult *list);
 /* Copies the session's column rules into the comment on the mirror's own publication, if there is one. */
 int publication_save_rules(struct source *source);

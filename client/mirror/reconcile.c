@@ -16,6 +16,8 @@
 #include "client/mirror/stop.h"
 #include "common/base/log.h"
 
+enum { LOCKED_RETRY_MS = 3000 };
+
 static uint32_t listed_oid(const PGresult *list, int row)
 {
     return (uint32_t)strtoul(PQgetvalue(list, row, LISTED_OID), NULL, 10);
@@ -281,6 +283,9 @@ static int compare_source(struct mirror *m)
     m->is_reconciling = true;
     if (err == 0)
         err = publication_follow(&m->catalog, m->publication_version, list);
+    m->next_look_ms = err == TG_BUSY ? mirror_now_ms() + LOCKED_RETRY_MS : 0;
+    if (err == TG_BUSY) /* the copy of a locked table waits until that table is published */
+        err = 0;
     if (err == 0 && have_rules_changed)
         err = position_stamp(m);
     for (int i = 0; err == 0 && i < PQntuples(list); i++)
@@ -351,7 +356,9 @@ int reconcile_tables(struct mirror *m)
     m->source_lsn = source_parse_lsn(source_text(&m->catalog, 2));
     m->retained_bytes = (uint64_t)MAX(0, strtoll(source_text(&m->catalog, 3), NULL, 10));
     const bool has_new_failure = position_count(m, TABLE_SKIPPED) != m->skipped_count;
-    if (strcmp(hash, m->catalog_hash) != 0 || has_new_failure || m->is_list_stale ||
+    const bool is_retry_due =
+        stop_retry_refused(m) || (m->next_look_ms != 0 && mirror_now_ms() >= m->next_look_ms);
+    if (strcmp(hash, m->catalog_hash) != 0 || has_new_failure || is_retry_due || m->is_list_stale ||
         reconcile_is_due(m))
         err = compare_source(m);
     memcpy(m->catalog_hash, hash, sizeof hash);

@@ -554,19 +554,24 @@ static void print_commands(const char *lines, struct buf *printed)
     }
 }
 
-int source_alter_publication(struct source *source, const char *name, const char *action)
+int source_alter_publication(struct source *source, const char *name, const char *action,
+                             unsigned wait_ms)
 {
     PGresult *tables = source->result;
     int err = 0;
 
     source->result = NULL;
     for (int i = 0; i < PQntuples(tables); i++) {
-        const int failed = source_query(source, "ALTER PUBLICATION \"%s\" %s TABLE ONLY %s", name,
-                                        action, PQgetvalue(tables, i, 0));
+        const int failed = source_query(
+            source, "SET LOCAL lock_timeout = %u; ALTER PUBLICATION \"%s\" %s TABLE ONLY %s",
+            wait_ms, name, action, PQgetvalue(tables, i, 0));
         const char *code = PQresultErrorField(source->result, PG_DIAG_SQLSTATE);
         const bool was_dropped = action[0] == 'D' && code != NULL && strcmp(code, "42704") == 0;
+        const bool is_locked = code != NULL && strcmp(code, "55P03") == 0;
 
-        if (failed != 0 && !was_dropped)
+        if (is_locked)
+            err = err != 0 ? err : TG_BUSY;
+        else if (failed != 0 && !was_dropped)
             err = failed;
     }
     PQclear(tables);

@@ -165,8 +165,9 @@ enum {
 int source_read_tables(struct source *source, uint32_t oid);
 /* Applies `action`, ADD or DROP, to each table that the last result names in its first column. Each
  * gets its own transaction, because holding one lock while waiting for another could deadlock a
- * migration. Continues after an error, and returns the last one. */
-int source_alter_publication(struct source *source, const char *name, const char *action);
+ * migration. Continues after an error, and returns the last one; TG_BUSY if only locks timed out. */
+int source_alter_publication(struct source *source, const char *name, const char *action,
+                             unsigned wait_ms);
 /* An expression that is cheaper than that, and changes whenever a definition does. */
 extern const char source_catalog_hash[];
 /* TG_INVALID if a row of that result, which has no obstacle, cannot be mirrored nevertheless. */

@@ -9,6 +9,8 @@
 #include "common/base/log.h"
 
 enum { LASTING_REFUSALS = 8, LASTING_MS = 30000 };
+/* The pause after a lasting refusal grows with the table, so that futile copies stay rare. */
+enum { PAUSE_US = 600 * 1000000, PAUSE_BYTES_PER_US = 10 };
 
 /* Hashes the columns, which reflect the flags, and the file, which TRUNCATE changes. Partitions are
  * omitted, since a new one each day must not cause a new read. Returns a positive BIGINT. */
@@ -88,8 +90,8 @@ void stop_add_obstacles(const struct mirror *m, PGresult *list)
 
 bool stop_skip(const struct mirror *m, struct mirror_table *table, const char *reason)
 {
-    const bool is_new = table->state != TABLE_SKIPPED ||
-                        strncmp(table->reason, reason, sizeof table->reason - 1) != 0;
+    const struct slice kept = slice_of(reason, strnlen(reason, sizeof table->reason - 1));
+    const bool is_new = table->state != TABLE_SKIPPED || !slice_equal_str(kept, table->reason);
     const bool is_first_look = m->catalog_hash[0] == '\0';
 
     if (is_new)
@@ -124,7 +126,7 @@ bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *l
 
 /* Neither side says whether a refusal will last. One counts as lasting if it recurs for some time,
  * although all participants are alive and the position table accepts commits in between. */
-int stop_judge(struct mirror *m, const struct mirror_table *table, enum stop_step step, int err)
+int stop_judge(struct mirror *m, struct mirror_table *table, enum stop_step step, int err)
 {
     struct stop_refusal *refusal = &m->refusals->slots[step][table->oid % STOP_REFUSALS_SLOTS];
     const uint64_t now_ms = clock_monotonic_ms(clock_system());
@@ -138,7 +140,22 @@ int stop_judge(struct mirror *m, const struct mirror_table *table, enum stop_ste
     if (++refusal->count < LASTING_REFUSALS || now_ms - refusal->first_ms < LASTING_MS)
         return TG_UNREACHABLE;
     refusal->oid = 0;
+    table->retry_us = clock_wall_us(clock_system()) + PAUSE_US + table->bytes / PAUSE_BYTES_PER_US;
     return TG_DATA_QUALITY;
+}
+
+bool stop_retry_refused(struct mirror *m)
+{
+    const uint64_t now_us = clock_wall_us(clock_system());
+    bool has_any = false;
+
+    FOR_EACH_TABLE (table, m) {
+        if (table->failed_hash == 0 || table->retry_us == 0 || now_us < table->retry_us)
+            continue;
+        position_mark(table, TABLE_SKIPPED, "it will be tried again");
+        has_any = true;
+    }
+    return has_any;
 }
 
 int stop_retry(struct mirror *m, const char *list)

@@ -31,7 +31,9 @@ bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *l
 bool stop_skip(const struct mirror *m, struct mirror_table *table, const char *reason);
 /* Takes the result of a step for one table, and returns the result to act on.
  * TG_REFUSED becomes TG_DATA_QUALITY if the refusal has lasted, and else TG_UNREACHABLE. */
-int stop_judge(struct mirror *m, const struct mirror_table *table, enum stop_step step, int err);
+int stop_judge(struct mirror *m, struct mirror_table *table, enum stop_step step, int err);
+/* Forgets the failures that were refusals, once their pause is over. Returns whether there were any. */
+bool stop_retry_refused(struct mirror *m);
 /* Forgets the failures of the tables in a list like that of --tables, which may be NULL.
  * TG_INVALID if an entry matches no selected table. */
 int stop_retry(struct mirror *m, const char *list);

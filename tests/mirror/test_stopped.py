@@ -75,6 +75,18 @@ def test_stopped_table_resumes_when_its_definition_changes(m):
     assert m.sync() == {"worse"}
 
 
+def test_locked_new_table_delays_no_other(m):
+    m.sync()
+    m.source(BAD)
+    with m.postgres.connect(m.db) as migration:
+        migration.execute("BEGIN; LOCK bad")
+        m.start()
+        wait_state(m, "bad", "copying")
+        assert_others_follow(m)
+    m.wait_equal()
+    assert "starting again" not in m.log()
+
+
 def test_privileges_of_one_table(m):
     m.source(BAD, f"CREATE USER {m.db} REPLICATION; GRANT CREATE ON DATABASE {m.db} TO {m.db}")
     m.source(*(f"ALTER TABLE {name} OWNER TO {m.db}" for name in ("good", "bad")), SECRET)
@@ -159,15 +171,19 @@ def test_table_that_tidegate_refuses(m):
     tide.wait_until("it stops", lambda: m.states().get("bad") == "skipped", seconds=180)
     assert_others_follow(m)
     m.target("DROP VIEW bad")
-    assert m.sync("--retry", "bad") == {"bad"}
+    m.children[0].terminate()
+    m.run("--once", status=1)
+    m.target("UPDATE _mirror SET retry_us = retry_us - 600000000 WHERE retry_us > 0")
+    assert m.sync() == {"bad"}
 
 
 @pytest.mark.slow
 def test_limit_counts_only_mirrored_tables(m):
     m.source("CREATE TABLE early (k int)")
     m.source(";".join(f"CREATE TABLE t{i} (k int PRIMARY KEY)" for i in range(999)))
-    assert "1 selected table is not mirrored: early;" in m.run("--once", status=1)
+    m.start()
+    tide.wait_until("they are listed", lambda: m.states().get("t998") in ("copying", "current"))
     m.source("ALTER TABLE early ADD PRIMARY KEY (k)")
-    assert "early is not mirrored: the mirror already has 1000" in m.run("--once", status=1)
+    tide.wait_until("it has no place", lambda: "already has 1000" in reason(m, "early"))
     m.source("DROP TABLE t0")
-    assert "copied table early" in m.run("--once")
+    tide.wait_until("it has a place", lambda: m.states()["early"] != "skipped")
