@@ -102,6 +102,17 @@ def test_table_leaves_and_rejoins(m, scope):
     assert m.sync() == (set() if scope == "ALL TABLES" else {"t"})
 
 
+def test_table_was_a_partition_behind_a_row_filter(m):
+    m.source(
+        "CREATE TABLE p (LIKE t INCLUDING ALL) PARTITION BY RANGE (k)",
+        f"CREATE PUBLICATION {m.slot} FOR TABLE t, p WHERE (k < 0) WITH (publish_via_partition_root)",
+    )
+    m.run("--once", "--tables", "t")
+    m.source("ALTER TABLE p ATTACH PARTITION t DEFAULT", WRITE, "ALTER TABLE p DETACH PARTITION t")
+    m.run("--once")
+    assert m.target("SELECT k FROM t") == [[2]]
+
+
 def test_left_out_columns_are_not_forgotten_silently(m):
     m.source("UPDATE t SET v = NULL")
     run_printed(m)

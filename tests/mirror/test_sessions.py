@@ -107,7 +107,7 @@ def test_sessions_of_a_frozen_mirror_end(m, short_timeout):
 
 def test_sessions_outlast_a_wait_for_tidegate_but_not_a_shutdown(m, short_timeout):
     with contextlib.closing(LossyProxy(m.cluster.coordinators[0].http)) as proxy:
-        m.start("--url", proxy.address)
+        m.start(addresses=proxy.address)
         m.wait_current()
         m.source("INSERT INTO t VALUES (1)")
         m.wait_equal()
