@@ -34,50 +34,45 @@ int target_sql(struct target *t, const char *verb, const char *name, const char 
     return err != 0 ? tg_wrap(t->msg, err, "%s %s", verb, name != NULL ? name : t->db) : 0;
 }
 
-/* Runs "VERB name", and sets *rows to its result, which is valid until the next request. */
-static int show_table(struct target *t, const char *verb, const char *name,
-                      const struct json_value **rows)
+static bool starts_with(struct slice text, const char *start)
+{
+    return text.len >= strlen(start) && memcmp(text.data, start, strlen(start)) == 0;
+}
+
+/* Appends the columns and the unique key of a CREATE TABLE statement, which has a line for each. A
+ * column ends before the word NULL, which omits its default and its comment. */
+static void append_columns_and_key(struct slice statement, struct buf *out)
+{
+    bool is_wanted = false, is_in_name = false;
+
+    for (size_t at = 0; at < statement.len; at++) {
+        const struct slice rest = slice_of(statement.data + at, statement.len - at);
+
+        if (rest.data[0] == '\n')
+            is_wanted = starts_with(rest, "\n  `") || starts_with(rest, "\nUNIQUE KEY");
+        else if (!is_in_name && starts_with(rest, " NULL"))
+            is_wanted = false;
+        if (is_wanted) {
+            is_in_name ^= rest.data[0] == '`';
+            buf_append_u8(out, rest.data[0]);
+        }
+    }
+}
+
+/* DESCRIBE would show neither the order of the key nor whether a time has a zone. */
+int target_describe(struct target *t, const char *name, struct buf *out)
 {
     const struct json_value *data;
     struct buf text = BUF_INIT;
 
-    buf_printf(&text, "%s ", verb);
+    buf_append_str(&text, "SHOW CREATE TABLE ");
     ascii_backquote(name, &text);
     const int err = client_sql(t->client, t->db, text_of(&text), &data, t->msg);
     buf_close(&text);
     if (err != 0)
-        return tg_wrap(t->msg, err, "%s %s", verb, name);
-    *rows = json_value_get(data, "data");
-    return 0;
-}
-
-/* Appends the line of a CREATE TABLE statement that has the unique key, if there is one. */
-static void append_key_line(struct slice statement, struct buf *out)
-{
-    static const char start[] = "\nUNIQUE KEY";
-    const uint8_t *at =
-        statement.len > 0 ? memmem(statement.data, statement.len, start, strlen(start)) : NULL;
-
-    while (at != NULL && ++at < statement.data + statement.len && *at != '\n')
-        buf_append_u8(out, *at);
-}
-
-int target_describe(struct target *t, const char *name, struct buf *out)
-{
-    enum { FIELDS = 4 }; /* Field, Type, Null and Key */
-    const struct json_value *rows = NULL;
-    int err = show_table(t, "DESCRIBE", name, &rows);
-
-    if (err != 0)
-        return err;
-    JSON_FOR_EACH (row, rows)
-        for (size_t i = 0; i < MIN(json_value_count(row), FIELDS); i++)
-            json_value_print(json_value_at(row, i), out);
-    /* DESCRIBE lacks the order of the key, in which a read of one row takes its values. */
-    if ((err = show_table(t, "SHOW CREATE TABLE", name, &rows)) != 0)
-        return err;
-    JSON_FOR_EACH (row, rows)
-        append_key_line(json_value_text(json_value_at(row, 1)), out);
+        return tg_wrap(t->msg, err, "SHOW CREATE TABLE %s", name);
+    JSON_FOR_EACH (row, json_value_get(data, "data"))
+        append_columns_and_key(json_value_text(json_value_at(row, 1)), out);
     TG_CHECK_MEMORY(out->err == 0);
     return 0;
 }

@@ -83,3 +83,11 @@ def test_table_is_published_while_a_snapshot_is_created(m):
         wait_unless_delayed("it is copied", lambda: m.log().count("copied table first") == 2)
         a.execute("COMMIT")
     m.sync()
+
+
+def test_new_source_has_a_time_with_a_zone(m):
+    m.source('CREATE TABLE t (k int PRIMARY KEY, "a` NULL" timestamp DEFAULT now())')
+    m.sync()
+    m.run("--drop")
+    m.source('ALTER TABLE t ALTER "a` NULL" TYPE timestamptz; INSERT INTO t VALUES (1)')
+    m.sync()
