@@ -9,7 +9,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 
-enum { TIME_TEXT_MAX = 40 };
+enum { TIME_TEXT_MAX = 40, GROUP_ALTERNATIVES = 100 };
 
 /* Advances *at, which is within a definition's partitions, to after the next one that `to` lacks. */
 static bool next_removed(const char **at, const struct definition *to,
@@ -86,28 +86,39 @@ static void print_comparison(const struct source_column *key, const char *column
                key->is_instant && with_offset ? "+00:00" : "", quote);
 }
 
+/* Appends what precedes an alternative. Tidegate limits the depth of an expression, to which each OR
+ * adds, so the alternatives are grouped. */
+static void start_alternative(size_t index, struct buf *out)
+{
+    buf_append_str(out, index == 0 ? "(" : index % GROUP_ALTERNATIVES == 0 ? ") OR (" : " OR ");
+}
+
 void bounds_print_removed(const struct definition *from, const struct definition *to,
                           const char *column, bool with_offset, struct buf *out)
 {
     struct source_partition partition;
-    const char *separator = "";
+    size_t alternatives = 0;
 
-    for (const char *at = from->partitions; next_removed(&at, to, &partition); separator = " OR ") {
+    for (const char *at = from->partitions; next_removed(&at, to, &partition);) {
         const struct json_value *bound = find_bound(from, partition.oid);
-        const char *sign = from->has_lists ? "=" : ">=";
 
         TG_CHECK(is_usable(from, bound));
         JSON_FOR_EACH (value, bound) {
-            buf_append_str(out, separator);
+            const bool is_upper_limit = !from->has_lists && value == json_value_at(bound, 1);
+            const char *sign = from->has_lists ? "=" : is_upper_limit ? "<" : ">=";
+
+            if (is_upper_limit)
+                buf_append_str(out, " AND ");
+            else
+                start_alternative(alternatives++, out);
             if (is_null(value)) /* a range has no NULL, even without limits */
                 buf_printf(out, from->has_lists ? "%s IS NULL" : "%s IS NOT NULL", column);
             else
                 print_comparison(from->partition_key, column, sign, json_value_text(value),
                                  with_offset, out);
-            separator = from->has_lists ? " OR " : " AND ";
-            sign = from->has_lists ? "=" : "<";
         }
     }
+    buf_append_u8(out, ')');
 }
 
 static bool is_below(const struct source_column *key, struct slice value,

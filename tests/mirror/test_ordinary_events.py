@@ -100,6 +100,7 @@ BOUNDS = {
         [f"2024-10-27 02:{rest}" for rest in ("29+02", "30+02", "29+01", "30+01")],
     ),
     "words": ("varchar", "IN ('a, 1', '', NULL)", ["a, 1", "A, 1", "a, 1 ", "", "1", "NULL", None]),
+    "long_list": ("int", f"IN {tuple(range(600))}", [0, 100, 599, 600]),
     "text_range": ("text", "FROM ('a') TO ('b')", ["a", "b"]),
     "numbers": ("numeric", "IN (1)", ["1.0", 2]),
     "quoted": ("text", "IN ('it''s')", ["it's", "it"]),

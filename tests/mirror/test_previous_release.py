@@ -51,4 +51,6 @@ def test_mirror_continues(postgres, node, monkeypatch):
         for table in "p", "later":
             assert list(map(str, m.scan(table)[0].schema.types[-2:])) == ["timestamp[us]", "string"]
         assert "time_zone" not in m.target("SHOW CREATE TABLE later")[0][1]
+        m.source("DROP TABLE p0")
+        assert "deleted the rows" in m.run("--once")
         m.run("--verify")

@@ -30,12 +30,12 @@ static void test_conditions(void **state)
         int type;
         char strategy;
         const char *bound, *condition, *inside, *outside;
-    } cases[] = {{INT8, 'r', "[\"-5\",\"10\"]", "k >= -5 AND k < 10", "9", "-10"},
-                 {INT8, 'r', "[\"-5\",\"10\"]", "k >= -5 AND k < 10", "-5", "10"},
+    } cases[] = {{INT8, 'r', "[\"-5\",\"10\"]", "(k >= -5 AND k < 10)", "9", "-10"},
+                 {INT8, 'r', "[\"-5\",\"10\"]", "(k >= -5 AND k < 10)", "-5", "10"},
                  {TIMESTAMPTZ, 'r', "[null,\"2024-01-01 00:00:00.5+00\"]",
-                  "k IS NOT NULL AND k < '2024-01-01 00:00:00.5'", "2024-01-01 00:00:00+00",
+                  "(k IS NOT NULL AND k < '2024-01-01 00:00:00.5')", "2024-01-01 00:00:00+00",
                   "2024-01-01 00:00:00.51+00"},
-                 {TEXT, 'l', "[\"a\",null]", "k = 'a' OR k IS NULL", "a", ""},
+                 {TEXT, 'l', "[\"a\",null]", "(k = 'a' OR k IS NULL)", "a", ""},
                  {TIMESTAMPTZ, 'r', "[null,\"infinity\"]", NULL, NULL, "2024-01-01 00:00:00+00"},
                  {TEXT, 'r', "[\"a\",\"b\"]", NULL, NULL, "a"},
                  {TEXT, 'l', "[\"a\\\\\"]", NULL, NULL, "a"}};
