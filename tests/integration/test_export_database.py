@@ -233,6 +233,18 @@ def test_the_table_property(shared):
 
 
 @pytest.mark.long
+def test_swap_with_an_unexported_table(shared):
+    """The old rows of an excluded table must not be exported under their new name."""
+    export = DatabaseExport(shared, "swapped_out", "t", "secret", "new", exclude_tables="secret")
+    export.sql("ALTER TABLE new SET ('export' = 'false')")
+    export.start().wait(t=0)
+    export.sql("ALTER TABLE secret REPLACE WITH TABLE new")
+    assert '"export" = "false"' in shared.sql("SHOW CREATE TABLE swapped_out.new")["data"][0][1]
+    export.sql("ALTER TABLE t REPLACE WITH TABLE new")
+    export.wait(t=1, new=0)
+
+
+@pytest.mark.long
 def test_tables_without_a_folder_cost_no_requests(shared):
     requested = []
     with ObjectServer() as server:

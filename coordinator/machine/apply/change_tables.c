@@ -149,8 +149,14 @@ static void apply_step(struct state *state, const struct table_change *step, uin
         return;
     }
     TG_CHECK(table != NULL && (other == NULL) == (step->action == TABLE_RENAME));
-    if (other != NULL)
+    if (other != NULL) {
+        /* A swap must not expose a table that only its name has kept out of exports. */
+        const bool stays_unexported = step->action != TABLE_REPLACE && other->is_unexported &&
+                                      export_check_unexported(state, table, NULL) == 0;
+
         take_over(other, table);
+        table->is_unexported |= stays_unexported;
+    }
     if (step->action == TABLE_REPLACE)
         recycle_table(state, table, time_us, recycle_s);
     else
