@@ -53,6 +53,8 @@ def test_life_of_a_declaration(cluster):
     declare(c, within_s=9000)
     wait_problems(c, **listed)
     assert "tidegate clear-writer d.t" in json.dumps(c.status("/api/status"))
+    declare(c, incomplete=[{"table": "a\x1b[2J\nb"}])
+    wait_problems(c, tables_incomplete={"a [2J b"})
     assert "removed" in tide.run("tidegate", "clear-writer", "d.t", "--url", c.address())
     wait_problems(c)
 

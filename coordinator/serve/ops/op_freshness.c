@@ -15,14 +15,14 @@ static bool parse_number(const struct json_value *value, uint64_t max, uint64_t 
     return json_value_kind(value) == JSON_NUMBER && ascii_parse_uint(text, 0, max, number);
 }
 
-/* Copies as much of a reason as fits. Control characters become spaces, because terminals show it. */
-static void copy_reason(struct slice text, char reason[INCOMPLETE_REASON_BYTES])
+/* Copies as much of a text as fits. Control characters become spaces, because terminals show it. */
+static void copy_printable(struct slice text, char *out, size_t size)
 {
-    const size_t len = utf8_prefix_len(text.data, text.len, INCOMPLETE_REASON_BYTES - 1);
+    const size_t len = utf8_prefix_len(text.data, text.len, size - 1);
 
     for (size_t i = 0; i < len; i++)
-        reason[i] = (char)(text.data[i] < ' ' ? ' ' : text.data[i]);
-    reason[len] = '\0';
+        out[i] = (char)(text.data[i] < ' ' ? ' ' : text.data[i]);
+    out[len] = '\0';
 }
 
 static bool parse_table(const struct json_value *object, struct incomplete_table *table)
@@ -38,9 +38,9 @@ static bool parse_table(const struct json_value *object, struct incomplete_table
             is_string && text.len < NAME_BYTES && memchr(text.data, '\0', text.len) == NULL;
 
         if (slice_equal_str(name, "table") && is_name)
-            ascii_copy(table->name, sizeof table->name, text);
+            copy_printable(text, table->name, sizeof table->name);
         else if (slice_equal_str(name, "reason") && is_string)
-            copy_reason(text, table->reason);
+            copy_printable(text, table->reason, sizeof table->reason);
         else if (slice_equal_str(name, "stopped") && json_value_kind(value) == JSON_BOOL)
             table->is_stopped = json_value_bool(value);
         else
