@@ -266,13 +266,18 @@ int staging_sweep(struct mirror *m)
     JSON_FOR_EACH (entry, target_tables(&m->target)) {
         const char *name = client_json_str(entry, "table", "");
         char id[24];
+        bool is_held;
 
         if (!is_staging_name(name) || is_used(m, name))
             continue;
-        int err = target_sql(&m->target, "DROP TABLE IF EXISTS", name, "FORCE", NULL);
+        int err = target_is_held(&m->target, name, &is_held);
+        if (err == 0)
+            err = target_sql(&m->target, "DROP TABLE IF EXISTS", name, "FORCE", NULL);
         if (err != 0)
             return err;
         has_dropped = true;
+        if (is_held) /* a backup fails if one of its tables is purged */
+            continue;
         snprintf(id, sizeof id, "%" PRIu64, client_json_uint(entry, "id"));
         /* A cluster without a recycle bin refuses this. Any entry that remains expires. */
         if ((err = target_sql(&m->target, "PURGE TABLE", name, id, NULL)) != 0 && err != TG_REFUSED)

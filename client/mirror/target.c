@@ -120,6 +120,18 @@ const char *target_name(const struct target *t, uint64_t id)
     return NULL;
 }
 
+int target_is_held(struct target *t, const char *table, bool *is_held)
+{
+    const struct json_value *data;
+    struct buf url = BUF_INIT;
+
+    client_target(&url, t->db, table, "_hold");
+    const int err = client_call(t->client, "GET", text_of(&url), &data, t->msg);
+    *is_held = err == 0 && json_value_count(json_value_get(data, "holds")) > 0;
+    buf_close(&url);
+    return err;
+}
+
 bool target_is_ready(struct target *t)
 {
     const struct json_value *data;

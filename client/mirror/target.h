@@ -32,6 +32,8 @@ struct target_table target_find(const struct target *target, const char *name);
 const char *target_name(const struct target *target, uint64_t id);
 /* Whether the cluster answers, and all its participants are alive. Leaves the message unchanged. */
 bool target_is_ready(struct target *target);
+/* Sets whether the table has a hold, as it does during a backup. */
+int target_is_held(struct target *target, const char *table, bool *is_held);
 
 int target_begin(struct target *target, const char *label);
 int target_commit(struct target *target);

@@ -94,6 +94,31 @@ def test_copy_resumes_and_readers_see_the_old_rows(m):
     assert "export" not in m.target("SHOW CREATE TABLE t")[0][1]
 
 
+def test_documented_privileges_suffice(m):
+    m.source(TABLE)
+    m.cluster.sql(f"CREATE USER {m.db} IDENTIFIED BY 'hunter2'")
+    privileges = "SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV, DROP_PRIV"
+    m.cluster.sql(f"GRANT {privileges} ON {m.db}.* TO {m.db}")
+    login = "--user", m.db, "--password", "hunter2"
+    m.sync(*login)
+    ids, before = table_ids(m), set(recycled(m))
+    m.source(REWRITE)
+    assert m.sync(*login) == {"t"}
+    assert table_ids(m) == ids and set(recycled(m)) <= before
+    m.run("--drop", *login)
+
+
+def test_copy_ends_during_a_backup(m):
+    m.source(TABLE)
+    m.sync()
+    m.source(REWRITE)
+    copy_half(m)
+    [staging] = m.staging_tables()
+    m.cluster.status(f"/api/{m.db}/_backup?hold=backup-1")
+    assert m.sync() == {"t"}
+    assert staging in recycled(m)
+
+
 def test_range_is_ahead_of_the_stream(m):
     m.source(TABLE)
     with m.proxy.hold(BEFORE_RANGE) as wait_held:
