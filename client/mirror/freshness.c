@@ -8,8 +8,8 @@
  * position table's version, which fences an earlier mirror.
  *
  * The deadline is DEADLINE_S after the last instant whose source transactions are known to be applied.
- * To find such an instant without comparing clocks, the mirror notes the end of the source's WAL, and
- * waits until it has passed that position. Merely running or restarting renews nothing. */
+ * To find such an instant without comparing clocks, the mirror notes the end of the source's WAL every
+ * second, and takes the newest of those that it has passed. Merely running or restarting renews nothing. */
 #include "common/catalog/freshness.h"
 
 #include <inttypes.h>
@@ -141,22 +141,33 @@ static int renew(struct mirror *m, uint64_t within_s)
     return freshness_declare_tables(m, true);
 }
 
+void freshness_add_sample(struct mirror_freshness *f, struct wal_sample sample, uint64_t span_s)
+{
+    f->samples[sample.ms * WAL_SAMPLES / (span_s * 1000) % WAL_SAMPLES] = sample;
+}
+
+uint64_t freshness_applied_ms(const struct mirror_freshness *f, uint64_t lsn)
+{
+    uint64_t ms = 0;
+
+    for (int i = 0; i < WAL_SAMPLES; i++)
+        if (f->samples[i].lsn <= lsn && f->samples[i].ms > ms)
+            ms = f->samples[i].ms;
+    return ms;
+}
+
 int freshness_note_position(struct mirror *m, uint64_t lsn, uint64_t source_ms)
 {
     struct mirror_freshness *f = &m->freshness;
     const uint64_t now_ms = clock_monotonic_ms(clock_system()), seconds = deadline_s();
 
-    if (!f->keeps_deadline || now_ms < f->renewed_ms + seconds * 1000 / RENEWALS_PER_DEADLINE)
+    freshness_add_sample(f, (struct wal_sample){m->source_lsn, source_ms}, seconds);
+    const uint64_t applied_ms = freshness_applied_ms(f, lsn);
+    const bool is_due = now_ms >= f->renewed_ms + seconds * 1000 / RENEWALS_PER_DEADLINE;
+    if (!f->keeps_deadline || !is_due || applied_ms <= f->renewed_ms)
         return 0;
-    if (f->goal_ms == 0 || lsn >= m->source_lsn) {
-        f->goal_lsn = m->source_lsn;
-        f->goal_ms = source_ms;
-    }
-    if (lsn < f->goal_lsn)
-        return 0;
-    const uint64_t age_s = (now_ms - f->goal_ms) / 1000;
-    f->renewed_ms = f->goal_ms;
-    f->goal_ms = 0;
+    const uint64_t age_s = (now_ms - applied_ms) / 1000;
+    f->renewed_ms = applied_ms;
     return age_s < seconds ? renew(m, seconds - age_s) : 0;
 }
 

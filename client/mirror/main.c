@@ -38,6 +38,7 @@ struct command {
     struct string_list properties;
     bool once, verify, drop;
     bool has_started; /* an attempt has reached both sides */
+    bool has_waited;  /* an attempt has found another mirror running */
     bool has_written; /* this attempt has committed */
 };
 
@@ -100,7 +101,7 @@ static int choose_settings(const struct command *command, struct mirror *m)
 }
 
 /* The lock only spares two mirrors from disturbing each other. The position table keeps them correct. */
-static int take_lock(const struct command *command, struct mirror *m)
+static int take_lock(struct command *command, struct mirror *m)
 {
     int err =
         m->is_brief ? source_query(&m->catalog, "SELECT pg_advisory_lock(" LOCK_WANTED ")") : 0;
@@ -115,6 +116,7 @@ static int take_lock(const struct command *command, struct mirror *m)
             return i > 0 && !m->is_brief && !command->drop
                        ? tg_fail(&m->msg, TG_BUSY, "the other mirror has ended")
                        : source_query(&m->catalog, "SET lock_timeout = '5s'");
+        command->has_waited |= err == 0;
         if (i == 10 && command->drop)
             return tg_fail(&m->msg, TG_INVALID, "a mirror is using slot %s; stop it first",
                            m->settings[SETTING_SLOT]);
@@ -321,6 +323,9 @@ static int prepare_slot(struct command *command, struct mirror *m)
     if ((err = position_commit(m)) != 0 || (err = publication_save_rules(catalog)) != 0)
         return err;
     command->has_started = command->has_written = true;
+    /* The mirror that has made way cannot renew its deadline, and must be reported if it has died. */
+    if (command->once && command->has_waited)
+        m->freshness.keeps_deadline = m->freshness.declared.has_deadline;
     command->columns.as_is = NULL; /* saved; by the next attempt its names may mean other columns */
     command->retry = NULL;
     column_rules_log(m);
@@ -443,7 +448,7 @@ static int run(struct command *command)
                                     .msg = &m->msg};
         command->has_written = false;
         int err = attempt(command, m);
-        if (err == 0 && command->once)
+        if (err == 0 && command->once && !m->freshness.keeps_deadline)
             err = freshness_end_deadline(m);
         const struct tg_errmsg msg = m->msg;
         if (m->has_progressed)

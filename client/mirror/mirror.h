@@ -94,15 +94,21 @@ struct source_commit {
     uint64_t lsn, us;
 };
 
+enum { WAL_SAMPLES = 60 };
+
+/* At the monotonic time `ms`, the source's WAL ended at `lsn` or before. */
+struct wal_sample {
+    uint64_t lsn, ms;
+};
+
 /* See freshness.c. Times are monotonic. */
 struct mirror_freshness {
-    bool keeps_deadline; /* the mirror runs until it is stopped; set by the owner */
+    bool keeps_deadline; /* it runs until it is stopped, or in place of one that does */
     bool is_unsupported; /* the cluster was below feature level 4 at the last request */
     struct target_declaration declared; /* from the last response */
     uint64_t checksum; /* of the list that was last sent; 0 if the list must be sent again */
-    uint64_t goal_lsn,
-        goal_ms; /* the end of the source's WAL at some time; goal_ms is 0 if unset */
-    uint64_t renewed_ms;
+    struct wal_sample samples[WAL_SAMPLES];
+    uint64_t renewed_ms; /* the instant from which the deadline counts */
 };
 
 /* What the open stream has delivered. Batches without changes may not have been committed. */
@@ -259,6 +265,10 @@ int position_commit(struct mirror *m);
 /* Declares the tables that are not current. Call it before a commit, and with is_visible once that
  * commit is visible. Only the second call takes tables off the list. */
 int freshness_declare_tables(struct mirror *m, bool is_visible);
+/* Stores a sample. The stored ones are spread evenly over the last span_s seconds. Pure. */
+void freshness_add_sample(struct mirror_freshness *f, struct wal_sample sample, uint64_t span_s);
+/* The time of the newest sample that the position `lsn` has reached, or 0. Pure. */
+uint64_t freshness_applied_ms(const struct mirror_freshness *f, uint64_t lsn);
 /* Renews the deadline if that is due and deserved. All commits before `lsn` have been applied, and
  * m->source_lsn was read no earlier than source_ms. */
 int freshness_note_position(struct mirror *m, uint64_t lsn, uint64_t source_ms);

@@ -71,6 +71,25 @@ def test_a_mirror_that_runs_but_is_behind(m):
     wait_reported(m, {})
 
 
+def test_once_keeps_the_deadline_of_the_mirror_that_made_way(m):
+    m.source("CREATE TABLE late (k int PRIMARY KEY)")
+    running = m.start()
+    m.wait_equal()
+    with m.postgres.connect(m.db) as migration:
+        migration.execute("BEGIN; LOCK late")
+        m.target("INSERT INTO late VALUES (1)")  # causes a copy, which waits for the lock
+        once = m.start("--once")
+        tide.wait_until("it makes way", lambda: "making way" in m.log())
+        tide.wait_until("--once runs", lambda: m.log().count("following lsn") >= 2)
+        running.kill()
+        once.send_signal(signal.SIGSTOP)
+        wait_reported(m, OVERDUE | {"tables_incomplete": {"late"}})
+        once.send_signal(signal.SIGCONT)
+        wait_reported(m, {"tables_incomplete": {"late"}})
+    assert once.wait() == 0
+    wait_reported(m, OVERDUE)
+
+
 def test_death_in_the_first_copy(m):
     with m.use_proxy().hold(b"first row") as wait_held:
         child = m.start()
