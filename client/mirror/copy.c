@@ -40,7 +40,8 @@
 #include "common/base/log.h"
 
 enum {
-    TURN_MS = 600,         /* after which a turn starts no further step of one kind */
+    TURN_MS = 600, /* after which a turn starts no further step of one kind */
+    TURN_MS_MAX = 1500,
     STREAM_MS_MAX = 4000,  /* between turns, if the stream does not catch up */
     REPORT_WAIT_MS = 2000, /* after which a wait for writers is reported */
     RETRY_MS = 250,        /* after a failed step; doubled for each further failure */
@@ -302,7 +303,7 @@ static int copy_in_snapshot(struct mirror *m)
             continue;
         const int failure = load_from_snapshot(m, table);
         err = failure == 0 ? commit_read(m, table) : note_failure(m, table, failure);
-        if (failure != 0 && failure != TG_STALE) /* the connection may be lost, or within a COPY */
+        if (failure != 0) /* the connection may be lost, or within a COPY */
             break;
     }
     source_close(&m->snapshot);
@@ -395,6 +396,12 @@ static uint64_t known_bytes(const struct mirror_table *table)
     return MAX(table->bytes, table->staging != NULL ? table->staging->bytes : 0);
 }
 
+/* Returns the length of a turn. With many tables, even an empty batch takes long, so turns grow. */
+static uint64_t turn_ms(const struct mirror *m)
+{
+    return MIN(MAX(3 * m->received.apply_ms, TURN_MS), TURN_MS_MAX);
+}
+
 /* Gives each table one range while the turn lasts, the smallest first. So a small table does not wait
  * for a large one, and large ones do not all take space twice at the same time. */
 static int copy_ranges(struct mirror *m)
@@ -404,7 +411,7 @@ static int copy_ranges(struct mirror *m)
 
     FOR_EACH_TABLE (table, m)
         table->wait.had_turn = false;
-    while (err == 0 && mirror_now_ms() - started_ms < TURN_MS) {
+    while (err == 0 && mirror_now_ms() - started_ms < turn_ms(m)) {
         struct mirror_table *next = NULL;
 
         FOR_EACH_TABLE (table, m)
@@ -437,7 +444,7 @@ static int finish_copies(struct mirror *m)
             return note_failure(m, table, err);
         note_success(m, table);
         has_finished = true;
-        if (mirror_now_ms() - started_ms >= TURN_MS)
+        if (mirror_now_ms() - started_ms >= turn_ms(m))
             break;
     }
     return has_finished ? position_commit(m) : 0;

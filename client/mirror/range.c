@@ -18,7 +18,7 @@
 enum {
     STATEMENT_MS = 200,
     RANGE_MS = 600,      /* after which no statement starts */
-    RANGE_MS_MAX = 1000, /* after which a statement is abandoned */
+    RANGE_MS_MAX = 1000, /* after which a slow statement is abandoned */
     FIRST_STATEMENT_ROWS = 256,
     GROWTH_MAX = 8, /* from one statement to the next */
     STATEMENT_KEYS_MAX = 256,
@@ -80,6 +80,7 @@ struct range {
     bool is_reading;
     uint64_t asked, received;   /* rows */
     uint64_t statement_ms;      /* when it began to respond */
+    uint64_t allowed_ms;        /* from then, which it should take */
     uint32_t bound_columns;     /* of last_key: the rows follow the last and equal the others */
     size_t moved_at, moved_end; /* its part of moved_keys */
     struct buf last_key, scratch;
@@ -185,29 +186,49 @@ static bool has_failed_name_check(const struct source *source)
     return state != NULL && strcmp(state, "22012") == 0;
 }
 
+/* TG_STALE if the statement that has started may read a partition that the definition lacks. Neither
+ * the lock nor the snapshot hides a newly attached one, but the lock keeps it from leaving unnoticed. */
+static int check_partitions(struct range *r)
+{
+    struct source *catalog = &r->m->catalog;
+    const int err = source_query(catalog,
+                                 "SELECT inhrelid FROM pg_inherits "
+                                 "WHERE pg_partition_root(inhrelid)::oid = '%u'",
+                                 r->table->oid);
+
+    for (int i = 0; err == 0 && i < PQntuples(catalog->result); i++) {
+        const uint32_t oid = (uint32_t)strtoul(PQgetvalue(catalog->result, i, 0), NULL, 10);
+
+        if (!definition_has_partition(r->table->definition, oid))
+            return tg_fail(&r->m->msg, TG_STALE, "its partitions have changed");
+    }
+    return err;
+}
+
 static int start_statement(struct range *r)
 {
+    const uint64_t sent_ms = mirror_now_ms();
     const struct definition *d = r->table->definition;
     struct buf clauses = BUF_INIT;
 
-    /* Neither the lock nor the snapshot hides a partition that is attached meanwhile. */
-    buf_append_str(&clauses,
-                   d->is_partitioned
-                       ? "t WHERE (t.tableoid IN (SELECT inhrelid FROM pg_inherits)) IS TRUE"
-                       : "t WHERE true");
+    buf_append_str(&clauses, "t WHERE true");
     print_name_check(r->table, &clauses);
     if (r->kind == RANGE_NEXT)
         print_next_rows(r, &clauses);
     else if (r->kind == RANGE_MOVED)
         print_moved_rows(r, &clauses);
     TG_CHECK_MEMORY(buf_cstr(&clauses) != NULL);
-    const int err = source_copy_start(r->source, d, buf_cstr(&clauses));
+    int err = source_copy_start(r->source, d, buf_cstr(&clauses));
     buf_close(&clauses);
     if (has_failed_name_check(r->source))
         return tg_fail(&r->m->msg, TG_STALE, "its schema was renamed");
+    if (err == 0 && d->is_partitioned)
+        err = check_partitions(r);
     r->is_reading = true;
     r->received = 0;
     r->statement_ms = mirror_now_ms();
+    /* With thousands of partitions, planning would otherwise leave no time for reading. */
+    r->allowed_ms = MAX(STATEMENT_MS, MIN(r->statement_ms - sent_ms, RANGE_MS_MAX));
     return err;
 }
 
@@ -216,12 +237,18 @@ static bool has_taken(const struct range *r, uint64_t ms)
     return r->started_ms != 0 && mirror_now_ms() - r->started_ms >= ms;
 }
 
+static bool is_too_slow(const struct range *r)
+{
+    return r->is_reading && r->received < r->asked && has_taken(r, RANGE_MS_MAX) &&
+           mirror_now_ms() - r->statement_ms >= 2 * r->allowed_ms;
+}
+
 /* Sizes the next statement, given that the present one has dealt with that many rows. */
 static void measure_statement(struct range *r, uint64_t rows)
 {
-    const uint64_t ms = MAX(mirror_now_ms() - r->statement_ms, STATEMENT_MS / GROWTH_MAX);
+    const uint64_t ms = MAX(mirror_now_ms() - r->statement_ms, r->allowed_ms / GROWTH_MAX);
 
-    r->table->staging->statement_rows = MAX(rows * STATEMENT_MS / ms, 1);
+    r->table->staging->statement_rows = MAX(rows * r->allowed_ms / ms, 1);
 }
 
 /* Decides what follows a statement that has returned all its rows. */
@@ -254,7 +281,7 @@ static int next_row(struct range *r, struct slice *line, struct pg_tuple *row)
     int err = *r->m->stopping ? tg_fail(&r->m->msg, TG_CANCELED, "interrupted") : 0;
 
     *line = slice_of(NULL, 0);
-    if (r->is_reading && r->received < r->asked && has_taken(r, RANGE_MS_MAX)) {
+    if (is_too_slow(r)) {
         measure_statement(r, r->received);
         /* A statement for moved rows is repeated as a whole, so it must shrink. */
         r->table->staging->statement_rows = MIN(r->table->staging->statement_rows, r->received);

@@ -264,7 +264,7 @@ def test_progress_bar(m):
             while piece := terminal.read(4096):
                 shown += piece
     assert child.wait() == 0
-    assert re.search(rb"\[[# ]{30}\] +\d+ % .* MB/s\r\x1b\[K.* copied table t", shown), shown
+    assert re.search(rb"(?s)\[[# ]{30}\] +\d+ % .* MB/s\r\x1b\[K.* copied table t", shown), shown
 
 
 def test_names(m):
