@@ -91,3 +91,20 @@ def test_new_source_has_a_time_with_a_zone(m):
     m.run("--drop")
     m.source('ALTER TABLE t ALTER "a` NULL" TYPE timestamptz; INSERT INTO t VALUES (1)')
     m.sync()
+
+
+def test_partition_of_an_excluded_table_is_attached_within_a_range(m):
+    m.source("""CREATE TABLE t (k int PRIMARY KEY, v text) PARTITION BY LIST (k);
+        CREATE TABLE t1 PARTITION OF t FOR VALUES IN (1);
+        CREATE TABLE audit (k int PRIMARY KEY, v text) PARTITION BY LIST (k);
+        CREATE TABLE audit2 PARTITION OF audit FOR VALUES IN (2);
+        INSERT INTO audit VALUES (2, 'secret')""")
+    with m.proxy.hold(BEFORE_COPY) as wait_held:
+        m.start("--tables", "*,-audit")
+        wait_held()
+        m.source("""ALTER TABLE audit DETACH PARTITION audit2;
+            ALTER TABLE t ATTACH PARTITION audit2 FOR VALUES IN (2)""")
+        with m.proxy.hold(b"pg_current_wal_flush_lsn") as wait_turn_ended:
+            wait_turn_ended()
+            [staging] = m.staging_tables()
+            assert not m.target(f"SELECT v FROM {staging}")
