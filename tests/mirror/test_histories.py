@@ -291,10 +291,14 @@ class CopyHistory(History):
         with self.counting(["cut"]):
             self.proxy.cut()
 
+    def has_copy_ended(self):
+        with self.counting([]):  # notices a copy that has started again
+            return self.m.states().get(self.table) != "copying"
+
     def write_during_copy(self, fault=None):
-        """Writes until the copy ends, or for 40 transactions, since some of them start it again."""
+        """Writes until the copy ends, or for 20 transactions, since some of them start it again."""
         fault_step = self.random.randrange(1, 5)
-        for step in range(40):
+        for step in range(20):
             assert self.child.poll() is None
             self.write()
             self.let_mirror_run()
@@ -304,11 +308,12 @@ class CopyHistory(History):
                 with contextlib.suppress(FileNotFoundError):  # the export has moved on
                     self.hits["set.json"] += self.table in self.check_lake()[0]["incomplete"]
             self.hits["status"] += self.table in self.m.reported("tables_incomplete")
-            if step >= fault_step and self.m.states().get(self.table) != "copying":
+            if step == 10:  # lets the copy end while the writes go on
+                self.proxy.rate = None
+            if step >= fault_step and self.has_copy_ended():
                 break
-        else:
-            self.events.clear()  # which staging table completes is unknown
         self.proxy.rate = None
+        tide.wait_until("the copy has ended", self.has_copy_ended, every=0.1)
         if self.events:
             self.hits.update(self.events[max(self.events)])
 
