@@ -104,8 +104,8 @@ class Relay(socketserver.BaseRequestHandler):
         if rate := proxy.rate:
             time.sleep(len(piece) / rate)
         if (text := proxy.held_text) and text in self.last_piece[-len(text) :][1:] + piece:
-            proxy.is_holding = True
             while proxy.held_text == text and not self.is_cut():
+                proxy.is_holding = True  # also for a second hold() that follows at once
                 time.sleep(POLL_S)
         self.last_piece = piece
 
