@@ -69,22 +69,25 @@ def test_copy_restarts_and_verify_fails_for_a_migration(m):
 def test_only_its_own_queued_request_is_ended(m):
     """The mirror waits for a lock of a session that looks like its own, and a write waits for both."""
     m.sync()
-    m.source("CREATE TABLE new (k int PRIMARY KEY)", f"ALTER TABLE new OWNER TO {m.db}_owner")
     with (
         m.postgres.connect(m.db, user=m.db, application_name="tidegate-mirror") as other,
         m.postgres.connect(m.db) as migration,
     ):
-        other.execute("BEGIN; LOCK new IN SHARE MODE")
-        m.start()
+        # --verify waits for a lock without a timeout. An earlier lock would delay its snapshot.
+        with m.use_proxy().hold(b"SAVEPOINT") as wait_held:
+            child = m.start("--verify")
+            wait_held()
+            other.execute("BEGIN; LOCK t")
 
         waits = f"SELECT 1 {SESSIONS} AND wait_event = 'relation'"
         tide.wait_until("the mirror waits", lambda: m.source(waits))
-        migration.pgconn.send_query(b"ALTER TABLE new ADD n int")
+        migration.pgconn.send_query(b"ALTER TABLE t ADD n int")
         tide.wait_until("it gives way", lambda: "giving way" in m.log())
+        assert child.wait() == 1
         other.execute("COMMIT")
         while migration.pgconn.get_result():
             pass
-    m.wait_equal()
+    m.sync()
 
 
 def test_sessions_of_a_frozen_mirror_end(m, short_timeout):
