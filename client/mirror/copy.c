@@ -89,7 +89,7 @@ static void report_writers(struct mirror_table *table)
     report_delay(table, delay);
 }
 
-/* Whether the next step of the table's copy waits for nothing but perhaps the position. */
+/* Whether the next step of the table's copy waits for nothing but the position or its writers. */
 static bool is_ready(const struct mirror_table *table)
 {
     const struct copy_wait *wait = &table->wait;

@@ -37,8 +37,8 @@ struct definition {
      * none. A partition of a partition has those of the top level. Release 0.3 saved none. */
     const struct json_value *bounds;
     const struct source_column *partition_key; /* NULL unless `bounds` mean the same in Tidegate */
-    const struct json_value
-        *dropped; /* see definition_dropped_by(); NULL if release 0.3 saved it */
+    /* See definition_dropped_by(). NULL if release 0.3 saved the definition. */
+    const struct json_value *dropped;
     bool is_partitioned, has_lists;
     bool is_detaching; /* DETACH CONCURRENTLY has taken a partition out, but has not ended */
     bool has_nulled;   /* a column of --as-null */

@@ -17,7 +17,6 @@
 #include "client/mirror/mirror.h"
 #include "common/base/ascii.h"
 #include "common/base/checksum.h"
-#include "common/base/clock.h"
 #include "common/base/utf8.h"
 
 #define SEE_POSITION_TABLE "; see table " POSITION_TABLE
@@ -159,7 +158,7 @@ uint64_t freshness_applied_ms(const struct mirror_freshness *f, uint64_t lsn)
 int freshness_note_position(struct mirror *m, uint64_t lsn, uint64_t source_ms)
 {
     struct mirror_freshness *f = &m->freshness;
-    const uint64_t now_ms = clock_monotonic_ms(clock_system()), seconds = deadline_s();
+    const uint64_t now_ms = mirror_now_ms(), seconds = deadline_s();
 
     freshness_add_sample(f, (struct wal_sample){m->source_lsn, source_ms}, seconds);
     const uint64_t applied_ms = freshness_applied_ms(f, lsn);

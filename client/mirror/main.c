@@ -65,14 +65,11 @@ static int choose_settings(const struct command *command, struct mirror *m)
 {
     const char *db = m->target.db, *named = command->settings[SETTING_SLOT];
     char slot[64];
-    const char *const defaults[SETTING_COUNT] = {slot,
-                                                 "*",
-                                                 "",
-                                                 "",
-                                                 "",
-                                                 [SETTING_TYPES] = NEWEST_TYPES,
-                                                 [SETTING_EXCLUDED] = "",
-                                                 [SETTING_PUBLICATION] = ""};
+    const char *const defaults[SETTING_COUNT] = {
+        [SETTING_SLOT] = slot,   [SETTING_TABLES] = "*",     [SETTING_COLUMN_RULES] = "",
+        [SETTING_AS_TEXT] = "",  [SETTING_AS_NULL] = "",     [SETTING_TYPES] = NEWEST_TYPES,
+        [SETTING_EXCLUDED] = "", [SETTING_PUBLICATION] = "",
+    };
 
     if (is_slot_name(db, 54))
         snprintf(slot, sizeof slot, "tidegate_%s", db);
@@ -298,7 +295,8 @@ static int check_slot(const struct command *command, struct mirror *m, bool *is_
     return err;
 }
 
-/* Its commit fences any earlier mirror. */
+/* Keeps the slot if the position is still valid, or else creates one and marks the tables for a copy.
+ * The first commit fences any earlier mirror. */
 static int prepare_slot(struct command *command, struct mirror *m)
 {
     const char *slot = m->settings[SETTING_SLOT];
@@ -343,6 +341,7 @@ static int prepare_slot(struct command *command, struct mirror *m)
     return err != 0 ? err : position_commit(m);
 }
 
+/* Alternates between copies and batches until an error, or with --once until it has caught up. */
 static int follow(struct command *command, struct mirror *m)
 {
     uint64_t end = UINT64_MAX;

@@ -64,8 +64,8 @@ struct mirror_table {
     /* If this is not NULL, `id`, `version` and `definition` describe the staging table. */
     struct staging *staging;
     struct copy_wait wait;
-    uint64_t
-        own_id; /* of the table that the mirror gave the name, even if that was changed since */
+    /* The table to which the mirror gave the name. Unlike `id`, this stays if someone changes it. */
+    uint64_t own_id;
 
     uint64_t id, version; /* in Tidegate; id is 0 if the table is not as the mirror left it */
     struct definition *definition; /* of the table in Tidegate; NULL before the first copy */
@@ -177,9 +177,16 @@ static inline bool mirror_keeps_instants(const struct mirror *m)
     return m->settings[SETTING_TYPES][0] != '\0';
 }
 
+/* Whether this attempt has yet to finish a look at the catalog. The first logs old warnings again. */
+static inline bool mirror_is_first_look(const struct mirror *m)
+{
+    return m->catalog_hash[0] == '\0';
+}
+
 #define FOR_EACH_TABLE(table, m) \
     for (struct mirror_table *table = (m)->tables; table != NULL; table = table->hh.next)
 
+/* Whether the stream's changes are applied to the table, or to its staging table. */
 static inline bool mirror_table_follows(const struct mirror_table *table)
 {
     return table->state == TABLE_CURRENT || table->state == TABLE_ALTERING ||
@@ -236,8 +243,8 @@ struct mirror_table *position_add(struct mirror *m, uint32_t oid, const char *na
  * which then refer to the staging table. Any other state abandons the copy. */
 void position_mark(struct mirror_table *table, enum table_state state, const char *reason);
 /* Stops a table after an error that concerns only that table, and logs `reason`, which says what
- * to do. The table keeps its rows, and is not read again until something about it changes or the user
- * asks. The caller aborts any transaction with a part of the failed load, and then commits. */
+ * to do. The table keeps its rows, and stop.h says when it is read again.
+ * The caller aborts any transaction with a part of the failed load, and then commits. */
 void position_stop(struct mirror_table *table, const char *reason);
 unsigned position_count(const struct mirror *m, enum table_state state);
 bool position_has_followers(const struct mirror *m);
@@ -245,7 +252,8 @@ bool position_has_followers(const struct mirror *m);
 int position_match_names(struct mirror *m);
 void position_clear_changes(struct mirror_table *table);
 void position_clear(struct mirror *m);
-/* Reads the position table, if it exists. Keeps the slot and the tables of m->settings if they are set. */
+/* Reads the position table, if it exists. Keeps the slot, the tables and the publication of
+ * m->settings if they are set. */
 int position_read(struct mirror *m);
 /* Creates the table or reads it again, and aborts the transaction that a predecessor has left open. */
 int position_take(struct mirror *m);

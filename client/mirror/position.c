@@ -8,7 +8,6 @@
 #include "client/mirror/mirror.h"
 #include "client/mirror/publication.h"
 #include "client/mirror/selection.h"
-#include "common/base/clock.h"
 #include "common/base/log.h"
 
 enum { VISIBLE_POLLS = 600, VISIBLE_POLL_US = 50000 };
@@ -131,7 +130,7 @@ int position_match_names(struct mirror *m)
                      "SELECT min(oid), name FROM (" SQL_TABLES ") t WHERE is_selected GROUP BY 2");
 
     for (int i = 0; err == 0 && i < PQntuples(m->catalog.result); i++) {
-        const uint32_t oid = (uint32_t)strtoul(PQgetvalue(m->catalog.result, i, 0), NULL, 10);
+        const uint32_t oid = source_uint32(m->catalog.result, i, 0);
         struct mirror_table *named = NULL;
 
         FOR_EACH_TABLE (table, m)
@@ -425,7 +424,7 @@ int position_commit(struct mirror *m)
         (err = target_commit(&m->target)) != 0)
         return err;
     m->position.version++;
-    m->saved_ms = clock_monotonic_ms(clock_system());
+    m->saved_ms = mirror_now_ms();
     log_invalid_counts(m);
     free_removed(m);
     err = position_refresh(m);

@@ -197,7 +197,7 @@ static int check_partitions(struct range *r)
                                  r->table->oid);
 
     for (int i = 0; err == 0 && i < PQntuples(catalog->result); i++) {
-        const uint32_t oid = (uint32_t)strtoul(PQgetvalue(catalog->result, i, 0), NULL, 10);
+        const uint32_t oid = source_uint32(catalog->result, i, 0);
 
         if (!definition_has_partition(r->table->definition, oid))
             return tg_fail(&r->m->msg, TG_STALE, "its partitions have changed");

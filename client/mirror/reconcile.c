@@ -18,11 +18,6 @@
 
 enum { LOCKED_RETRY_MS = 3000 };
 
-static uint32_t listed_oid(const PGresult *list, int row)
-{
-    return (uint32_t)strtoul(PQgetvalue(list, row, LISTED_OID), NULL, 10);
-}
-
 static bool owns_name(const struct mirror_table *table)
 {
     return table->state != TABLE_SKIPPED || mirror_table_has_original(table);
@@ -203,9 +198,8 @@ static int follow_definition(struct mirror *m, struct mirror_table *table,
 static void follow_note(const struct mirror *m, struct mirror_table *table, const char *note)
 {
     const bool is_new = strncmp(table->note, note, sizeof table->note - 1) != 0;
-    const bool is_first_look = m->catalog_hash[0] == '\0';
 
-    if (note[0] != '\0' && (is_new || is_first_look))
+    if (note[0] != '\0' && (is_new || mirror_is_first_look(m)))
         log_warn("mirror", "table %s is mirrored, but %s", table->name, note);
     snprintf(table->note, sizeof table->note, "%s", note);
     table->is_unsaved |= is_new;
@@ -215,10 +209,10 @@ static int compare_table(struct mirror *m, const PGresult *list, int row)
 {
     const char *name = PQgetvalue(list, row, LISTED_NAME);
     const char *text = PQgetvalue(list, row, LISTED_DEFINITION);
-    struct mirror_table *table = position_find(m, listed_oid(list, row));
+    struct mirror_table *table = position_find(m, source_uint32(list, row, LISTED_OID));
 
     if (table == NULL) {
-        table = position_add(m, listed_oid(list, row), name);
+        table = position_add(m, source_uint32(list, row, LISTED_OID), name);
         table->state = TABLE_SKIPPED;
     }
     table->bytes = strtoull(PQgetvalue(list, row, LISTED_BYTES), NULL, 10);
@@ -289,7 +283,7 @@ static int compare_source(struct mirror *m)
     if (err == 0 && have_rules_changed)
         err = position_stamp(m);
     for (int i = 0; err == 0 && i < PQntuples(list); i++)
-        if ((table = position_find(m, listed_oid(list, i))) != NULL)
+        if ((table = position_find(m, source_uint32(list, i, LISTED_OID))) != NULL)
             table->is_listed = true;
     for (table = m->tables; err == 0 && table != NULL; table = next) {
         next = table->hh.next;
@@ -299,7 +293,7 @@ static int compare_source(struct mirror *m)
             err = follow_name(m, table, "");
     }
     for (int i = 0; err == 0 && i < PQntuples(list); i++)
-        if ((table = position_find(m, listed_oid(list, i))) != NULL)
+        if ((table = position_find(m, source_uint32(list, i, LISTED_OID))) != NULL)
             err = follow_name(m, table, PQgetvalue(list, i, LISTED_NAME));
     for (int i = 0; err == 0 && i < PQntuples(list); i++)
         err = compare_table(m, list, i);

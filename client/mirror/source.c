@@ -504,6 +504,11 @@ bool source_bool(const struct source *source, int column)
     return source_text(source, column)[0] == 't';
 }
 
+uint32_t source_uint32(const PGresult *result, int row, int column)
+{
+    return (uint32_t)strtoul(PQgetvalue(result, row, column), NULL, 10);
+}
+
 uint64_t source_parse_lsn(const char *text)
 {
     unsigned high, low;

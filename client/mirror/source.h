@@ -145,6 +145,8 @@ int source_query(struct source *source, const char *format, ...)
 /* A column of the result's first row; "" for NULL or if there is no row. */
 const char *source_text(const struct source *source, int column);
 bool source_bool(const struct source *source, int column);
+/* An oid or a transaction id in an existing row of any result; 0 for NULL. */
+uint32_t source_uint32(const PGresult *result, int row, int column);
 uint64_t source_parse_lsn(const char *text); /* 0 if it is malformed */
 /* A position after all commits so far, which the stream will reach soon. */
 int source_current_lsn(struct source *source, uint64_t *lsn);
@@ -163,20 +165,21 @@ enum {
     LISTED_NULLED_KEY /* a column of the key that --as-null names, or NULL */
 };
 int source_read_tables(struct source *source, uint32_t oid);
+/* An expression that is cheaper than source_read_tables(), and changes with the catalog. It misses some
+ * changes of a definition, so a copy that finds one sets is_list_stale. */
+extern const char source_catalog_hash[];
+/* TG_INVALID if a table from source_read_tables() has no obstacle, but still cannot be mirrored. */
+int source_check_table(const PGresult *list, int row, struct tg_errmsg *msg);
+/* Prints the commands that the tables from source_read_tables() need, each once. */
+void source_print_commands(const PGresult *list);
+/* If the server or the role is not prepared, prints all missing commands and returns TG_INVALID. A
+ * first start is also refused if the role may mirror no table, or if --as-null names a key. */
+int source_check(struct source *source, bool is_first);
 /* Applies `action`, ADD or DROP, to each table that the last result names in its first column. Each
  * gets its own transaction, because holding one lock while waiting for another could deadlock a
  * migration. Continues after an error, and returns the last one; TG_BUSY if only locks timed out. */
 int source_alter_publication(struct source *source, const char *name, const char *action,
                              unsigned wait_ms);
-/* An expression that is cheaper than that, and changes whenever a definition does. */
-extern const char source_catalog_hash[];
-/* TG_INVALID if a row of that result, which has no obstacle, cannot be mirrored nevertheless. */
-int source_check_table(const PGresult *list, int row, struct tg_errmsg *msg);
-/* Prints the commands that the tables of that result need, each once. */
-void source_print_commands(const PGresult *list);
-/* If the server or the role is not prepared, prints all missing commands and returns TG_INVALID. A
- * first start is also refused if the role may mirror no table, or if --as-null names a key. */
-int source_check(struct source *source, bool is_first);
 
 /* Starts to read a table's rows. `clauses` follow its name in the SELECT. */
 int source_copy_start(struct source *source, const struct definition *definition,

@@ -29,7 +29,7 @@ static uint64_t hash_definition(const PGresult *list, int row)
 
 static struct mirror_table *find_listed(const struct mirror *m, const PGresult *list, int row)
 {
-    return position_find(m, (uint32_t)strtoul(PQgetvalue(list, row, LISTED_OID), NULL, 10));
+    return position_find(m, source_uint32(list, row, LISTED_OID));
 }
 
 static bool has_failed(const struct mirror_table *table, const PGresult *list, int row)
@@ -92,13 +92,13 @@ bool stop_skip(const struct mirror *m, struct mirror_table *table, const char *r
 {
     const struct slice kept = slice_of(reason, strnlen(reason, sizeof table->reason - 1));
     const bool is_new = table->state != TABLE_SKIPPED || !slice_equal_str(kept, table->reason);
-    const bool is_first_look = m->catalog_hash[0] == '\0';
+    const bool is_logged = is_new || mirror_is_first_look(m);
 
     if (is_new)
         position_mark(table, TABLE_SKIPPED, reason);
-    if (is_new || is_first_look)
+    if (is_logged)
         log_warn("mirror", "table %s is not mirrored: %s", table->name, reason);
-    return is_new || is_first_look;
+    return is_logged;
 }
 
 bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *list, int row)
@@ -113,7 +113,8 @@ bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *l
         /* A truncated command could do something else. */
         const bool fits = strlen(commands) < sizeof reason - 64;
 
-        snprintf(reason, sizeof reason, "the role lacks privileges; as a superuser, run %s",
+        snprintf(reason, sizeof reason,
+                 "it is unreadable or not fully published; as a superuser, run %s",
                  fits ? commands : "the commands that the mirror has printed");
         m->has_new_commands |= stop_skip(m, table, reason);
     } else if (table->failed_hash == table->listed_hash) {
@@ -129,7 +130,7 @@ bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *l
 int stop_judge(struct mirror *m, struct mirror_table *table, enum stop_step step, int err)
 {
     struct stop_refusal *refusal = &m->refusals->slots[step][table->oid % STOP_REFUSALS_SLOTS];
-    const uint64_t now_ms = clock_monotonic_ms(clock_system());
+    const uint64_t now_ms = mirror_now_ms();
 
     if (err == 0 && refusal->oid == table->oid)
         refusal->oid = 0;

@@ -4,7 +4,8 @@
  * A table is skipped for one of two causes. An obstacle, such as a missing key, shows in a catalog, so
  * the table resumes once the obstacle is gone. A failure, such as a value that cannot be stored, shows
  * only when the rows are read, which can take hours. So position_stop() records a hash of the table's
- * definition, and the table stays stopped until that hash changes or the user asks. */
+ * definition, and the table stays stopped until that hash changes or the user asks. A failure that was a
+ * refusal, as from a full disk, may end by itself, so that table is also tried again after a pause. */
 #ifndef TG_CLIENT_MIRROR_STOP_H
 #define TG_CLIENT_MIRROR_STOP_H
 
@@ -30,7 +31,8 @@ bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *l
 /* Skips the table for an obstacle. Logs the reason if it is new to this attempt, and then returns true. */
 bool stop_skip(const struct mirror *m, struct mirror_table *table, const char *reason);
 /* Takes the result of a step for one table, and returns the result to act on.
- * TG_REFUSED becomes TG_DATA_QUALITY if the refusal has lasted, and else TG_UNREACHABLE. */
+ * TG_REFUSED becomes TG_DATA_QUALITY if the refusal has lasted, and else TG_UNREACHABLE.
+ * The former also sets table->retry_us, which position_stop() keeps. */
 int stop_judge(struct mirror *m, struct mirror_table *table, enum stop_step step, int err);
 /* Forgets the failures that were refusals, once their pause is over. Returns whether there were any. */
 bool stop_retry_refused(struct mirror *m);

@@ -343,7 +343,7 @@ static int open_stream(struct mirror *m)
 
 int stream_step(struct mirror *m, uint64_t end)
 {
-    const bool is_exact = m->snapshot.conn != NULL;
+    const bool has_snapshot = m->snapshot.conn != NULL;
     int err = m->stream.conn == NULL ? open_stream(m) : 0;
     struct batch batch = {.end = end,
                           .goal = end == UINT64_MAX && m->turn.has_work ? m->turn.lsn : end,
@@ -367,7 +367,8 @@ int stream_step(struct mirror *m, uint64_t end)
     if (m->spill != NULL)
         fclose(m->spill);
     m->spill = NULL;
-    m->has_progressed |= err == 0 && !is_exact && (batch.has_changes || batch.lsn >= m->source_lsn);
+    m->has_progressed |=
+        err == 0 && !has_snapshot && (batch.has_changes || batch.lsn >= m->source_lsn);
     if (err == 0 && (m->reported_ms == 0 || mirror_now_ms() - m->reported_ms >= REPORT_MS)) {
         m->reported_ms = mirror_now_ms();
         log_info("mirror",

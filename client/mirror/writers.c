@@ -32,9 +32,8 @@ static int read_writers(struct source *catalog, struct buf *found)
 
     buf_clear(found);
     for (int i = 0; err == 0 && i < PQntuples(catalog->result); i++) {
-        const struct writer writer = {
-            (uint32_t)strtoul(PQgetvalue(catalog->result, i, 0), NULL, 10),
-            (uint32_t)strtoul(PQgetvalue(catalog->result, i, 1), NULL, 10)};
+        const struct writer writer = {source_uint32(catalog->result, i, 0),
+                                      source_uint32(catalog->result, i, 1)};
 
         buf_append(found, &writer, sizeof writer);
     }

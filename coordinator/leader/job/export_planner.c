@@ -20,7 +20,7 @@ enum {
     /* After so many hard failures, which take about three seconds, a database export goes on without
      * the table. */
     TABLE_JOB_FAILURES_MAX = 5,
-    /* The longest interval between the rounds of a database export, if other tables are stale. */
+    /* The longest interval between the rounds of a database export, once its list of stale tables has changed. */
     STALE_INTERVAL_MS = 30000,
     FAILED_REST_FACTOR_MAX = 20
 };
