@@ -305,13 +305,15 @@ def arguments():
     add("--plot", nargs="+", type=Path, metavar="OUT", help="only draw earlier results, to stdout")
     add("--measure", help=argparse.SUPPRESS)
     options = parser.parse_args()
-    if options.seconds <= SETTLE_S or options.participants < 3:
-        parser.error(f"the scenarios need more than {SETTLE_S} seconds and at least 3 participants")
+    if options.seconds <= SETTLE_S:
+        parser.error(f"the scenarios need more than {SETTLE_S} seconds")
     names = []
     for pattern in options.only:
         names += fnmatch.filter(SCENARIOS, pattern) or parser.error(
             f"no scenario matches {pattern}; see --list"
         )
+    if options.participants < 3 and not all(name.endswith("-one-replica") for name in names):
+        parser.error("scenarios with three replicas need at least 3 participants")
     return options, list(dict.fromkeys(names))
 
 
