@@ -125,22 +125,36 @@ bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *l
     return false;
 }
 
+/* Returns the table's slot, or else a free one, or else the oldest. */
+static struct stop_refusal *find_refusal(struct stop_refusal slots[MIRROR_TABLES_MAX], uint32_t oid)
+{
+    struct stop_refusal *oldest = slots;
+
+    for (struct stop_refusal *slot = slots; slot < slots + MIRROR_TABLES_MAX; slot++) {
+        if (slot->oid == oid)
+            return slot;
+        if (slot->first_ms < oldest->first_ms)
+            oldest = slot;
+    }
+    return oldest;
+}
+
 /* Neither side says whether a refusal will last. One counts as lasting if it recurs for some time,
  * although all participants are alive and the position table accepts commits in between. */
 int stop_judge(struct mirror *m, struct mirror_table *table, enum stop_step step, int err)
 {
-    struct stop_refusal *refusal = &m->refusals->slots[step][table->oid % STOP_REFUSALS_SLOTS];
+    struct stop_refusal *refusal = find_refusal(m->refusals->slots[step], table->oid);
     const uint64_t now_ms = mirror_now_ms();
 
     if (err == 0 && refusal->oid == table->oid)
-        refusal->oid = 0;
+        *refusal = (struct stop_refusal){0};
     if (err != TG_REFUSED || m->msg.cause == CAUSE_NO_PRIVILEGE) /* on the whole database */
         return err;
     if (refusal->oid != table->oid || !target_is_ready(&m->target))
         *refusal = (struct stop_refusal){.oid = table->oid, .first_ms = now_ms};
     if (++refusal->count < LASTING_REFUSALS || now_ms - refusal->first_ms < LASTING_MS)
         return TG_UNREACHABLE;
-    refusal->oid = 0;
+    *refusal = (struct stop_refusal){0};
     table->retry_us = clock_wall_us(clock_system()) + PAUSE_US + table->bytes / PAUSE_BYTES_PER_US;
     return TG_DATA_QUALITY;
 }

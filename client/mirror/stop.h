@@ -15,12 +15,11 @@
 enum stop_step { STEP_LOAD, STEP_COPY, STEP_STATEMENT, STEP_COUNT };
 
 /* The refusals of each step since its last success. They outlast the attempts, and start zeroed. */
-enum { STOP_REFUSALS_SLOTS = 61 };
 struct stop_refusals {
     struct stop_refusal {
         uint32_t oid, count;
         uint64_t first_ms;
-    } slots[STEP_COUNT][STOP_REFUSALS_SLOTS]; /* by a remainder of the oid */
+    } slots[STEP_COUNT][MIRROR_TABLES_MAX];
 };
 
 /* Adds the obstacles that PostgreSQL does not know to `list`, a copy of the result of
