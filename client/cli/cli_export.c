@@ -194,7 +194,8 @@ int cli_export_database(struct client *client, const char *db, const char *locat
                             plain_location(slice_str(location))))
                 return 0;
         return tg_fail(msg, TG_INVALID,
-                       "export %s.lake has another location; stop or alter it first", db);
+                       "export %s.lake has another location; first run STOP EXPORT %s.lake", db,
+                       db);
     }
     write_statement(&call, &(struct cli_args){{"create", "db", location}, 3});
     TG_CHECK_MEMORY(buf_cstr(&call.statement) != NULL);

@@ -187,7 +187,9 @@ static int drop(struct mirror *m)
     else
         printf("the source has no slot %s\n", slot);
     if (!publication.is_own && publication.version != 0)
-        printf("publication %s stays; its owner can drop it\n", publication.name);
+        printf("publication %s stays, so its tables still need a replica identity; if nothing else "
+               "uses it, its owner should run DROP PUBLICATION\n",
+               publication.name);
     if (m->position.id == 0 || (err = position_take(m)) != 0 || (err = staging_recover(m)) != 0)
         return err;
     FOR_EACH_TABLE (table, m)
