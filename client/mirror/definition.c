@@ -632,10 +632,15 @@ static void print_key(const struct definition *d, struct buf *out)
                 print_name(place > 1 ? ", " : "", d->columns[i].name, out);
 }
 
+unsigned definition_choose_buckets(uint64_t bytes)
+{
+    return (unsigned)MIN(1 + bytes / BUCKET_BYTES, FIRST_BUCKETS_MAX);
+}
+
 void definition_print(const struct definition *d, uint64_t bytes, bool keeps_instants,
                       bool is_exported, struct buf *out)
 {
-    const unsigned buckets = (unsigned)MIN(1 + bytes / BUCKET_BYTES, FIRST_BUCKETS_MAX);
+    const unsigned buckets = definition_choose_buckets(bytes);
 
     for (uint32_t i = 0; i < d->count; i++)
         print_column(i > 0 ? ", " : "(", &d->columns[i], keeps_instants, out);

@@ -65,6 +65,8 @@ bool definition_is_altered(const struct definition *from, const struct definitio
  * `keeps_instants` is from mirror_keeps_instants(). */
 bool definition_print_changes(const struct definition *from, const struct definition *to,
                               bool keeps_instants, struct buf *out);
+/* The number of buckets for a table of that size. */
+unsigned definition_choose_buckets(uint64_t bytes);
 /* Appends what follows the name in CREATE TABLE. `bytes` is the size of the table. */
 void definition_print(const struct definition *definition, uint64_t bytes, bool keeps_instants,
                       bool is_exported, struct buf *out);

@@ -420,7 +420,7 @@ static int attempt(struct command *command, struct mirror *m)
 static void close_mirror(struct mirror *m)
 {
     target_abort(&m->target, NULL);
-    json_doc_close(m->target.listing);
+    target_free_list(&m->target);
     source_close(&m->stream);
     source_close(&m->snapshot);
     source_close(&m->ranges);

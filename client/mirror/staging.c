@@ -15,6 +15,7 @@
 #include "client/mirror/staging.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/base/log.h"
@@ -122,6 +123,26 @@ static int compare_columns(struct mirror *m, const struct mirror_table *table, b
     return err;
 }
 
+/* Gives more buckets to an original that the copy has far outgrown, since one load can write only so much
+ * to each. That runs in the cluster while the stream goes on; the result is TG_UNREACHABLE meanwhile. */
+static int add_buckets(struct mirror *m, const struct mirror_table *table)
+{
+    enum { GROWTH_MAX = 4 };
+    const unsigned wanted = definition_choose_buckets(MAX(table->bytes, table->staging->bytes));
+    unsigned present = 1;
+    char rest[32];
+    int err = wanted > GROWTH_MAX ? target_count_buckets(&m->target, table->name, &present) : 0;
+
+    if (err != 0 || wanted <= GROWTH_MAX * present)
+        return err;
+    snprintf(rest, sizeof rest, "BUCKETS %u NOWAIT", wanted);
+    err = target_sql(&m->target, "CLUSTER TABLE", table->name, rest, NULL);
+    if (err != 0) /* also while the rebucketing runs, which must not stop the table */
+        return tg_wrap(&m->msg, TG_UNREACHABLE, "it needs more buckets first");
+    return tg_fail(&m->msg, TG_UNREACHABLE, "it gets %u buckets first; see tidegate timeline",
+                   wanted);
+}
+
 /* The label follows from the position table, so a successor can abort the statement. */
 static const char *overwrite_label(const struct mirror *m, const struct mirror_table *table,
                                    char label[LABEL_BYTES])
@@ -207,7 +228,7 @@ int staging_finish(struct mirror *m, struct mirror_table *table)
     int err = id != 0 && id == table->own_id ? compare_columns(m, table, &overwrites) : 0;
     if (err == 0 && !overwrites)
         return take_name(m, table);
-    if (err == 0)
+    if (err == 0 && (err = add_buckets(m, table)) == 0)
         err = overwrite(m, table, &version);
     return err != 0 ? err : end_copy(m, table, id, version);
 }

@@ -60,21 +60,80 @@ static void append_columns_and_key(struct slice statement, struct buf *out)
 }
 
 /* DESCRIBE would show neither the order of the key nor whether a time has a zone. */
+/* Runs "VERB `name`". *data is valid until the next request. */
+static int show(struct target *t, const char *verb, const char *name,
+                const struct json_value **data)
+{
+    struct buf text = BUF_INIT;
+
+    buf_printf(&text, "%s ", verb);
+    ascii_backquote(name, &text);
+    const int err = client_sql(t->client, t->db, text_of(&text), data, t->msg);
+    buf_close(&text);
+    return err != 0 ? tg_wrap(t->msg, err, "%s %s", verb, name) : 0;
+}
+
 int target_describe(struct target *t, const char *name, struct buf *out)
 {
     const struct json_value *data;
-    struct buf text = BUF_INIT;
+    const int err = show(t, "SHOW CREATE TABLE", name, &data);
 
-    buf_append_str(&text, "SHOW CREATE TABLE ");
-    ascii_backquote(name, &text);
-    const int err = client_sql(t->client, t->db, text_of(&text), &data, t->msg);
-    buf_close(&text);
     if (err != 0)
-        return tg_wrap(t->msg, err, "SHOW CREATE TABLE %s", name);
+        return err;
     JSON_FOR_EACH (row, json_value_get(data, "data"))
         append_columns_and_key(json_value_text(json_value_at(row, 1)), out);
     TG_CHECK_MEMORY(out->err == 0);
     return 0;
+}
+
+int target_count_buckets(struct target *t, const char *name, unsigned *buckets)
+{
+    enum { BUCKETS_COLUMN = 5 };
+    const struct json_value *data;
+    const int err = show(t, "SHOW PARTITIONS FROM", name, &data);
+    char text[16];
+
+    *buckets = 0;
+    JSON_FOR_EACH (row, err == 0 ? json_value_get(data, "data") : NULL) {
+        ascii_copy(text, sizeof text, json_value_text(json_value_at(row, BUCKETS_COLUMN)));
+        *buckets += (unsigned)strtoul(text, NULL, 10);
+    }
+    return err;
+}
+
+struct target_entry {
+    const char *name; /* points into the listing */
+    struct target_table table;
+};
+
+static int compare_entries(const void *a, const void *b)
+{
+    return strcmp(((const struct target_entry *)a)->name, ((const struct target_entry *)b)->name);
+}
+
+/* Sorts the listing by name, because each batch looks up every table. */
+static void index_listing(struct target *t)
+{
+    const struct json_value *tables = target_tables(t);
+
+    if (tables == NULL)
+        return;
+    t->entries = tg_must_calloc(json_value_count(tables) + 1, sizeof *t->entries);
+    JSON_FOR_EACH (entry, tables)
+        t->entries[t->entry_count++] = (struct target_entry){
+            client_json_str(entry, "table", ""),
+            {client_json_uint(entry, "id"), client_json_uint(entry, "version"),
+             client_json_uint(entry, "changed_us")}};
+    qsort(t->entries, t->entry_count, sizeof *t->entries, compare_entries);
+}
+
+void target_free_list(struct target *t)
+{
+    json_doc_close(t->listing);
+    free(t->entries);
+    t->listing = NULL;
+    t->entries = NULL;
+    t->entry_count = 0;
 }
 
 int target_list(struct target *t)
@@ -83,13 +142,14 @@ int target_list(struct target *t)
     struct http_reply reply = {0};
     struct buf url = BUF_INIT;
 
-    json_doc_close(t->listing);
-    t->listing = NULL;
+    target_free_list(t);
     buf_append_str(&url, "/api/_tables?db=");
     client_url_encode(t->db, &url);
     int err = client_request(t->client, "GET", text_of(&url), NULL, NULL, 0, &reply, t->msg);
     if (err == 0)
         err = client_envelope(&reply, &t->listing, &data, t->msg);
+    if (err == 0)
+        index_listing(t);
     http_reply_close(&reply);
     buf_close(&url);
     return err;
@@ -102,21 +162,19 @@ const struct json_value *target_tables(const struct target *t)
 
 struct target_table target_find(const struct target *t, const char *name)
 {
-    JSON_FOR_EACH (entry, target_tables(t)) {
-        if (strcmp(client_json_str(entry, "table", ""), name) == 0)
-            return (struct target_table){client_json_uint(entry, "id"),
-                                         client_json_uint(entry, "version"),
-                                         client_json_uint(entry, "changed_us")};
-    }
-    return (struct target_table){0};
+    const struct target_entry key = {.name = name};
+    const struct target_entry *found =
+        t->entry_count > 0 ? bsearch(&key, t->entries, t->entry_count, sizeof key, compare_entries)
+                           : NULL;
+
+    return found != NULL ? found->table : (struct target_table){0};
 }
 
 const char *target_name(const struct target *t, uint64_t id)
 {
-    JSON_FOR_EACH (entry, target_tables(t)) {
-        if (client_json_uint(entry, "id") == id)
-            return client_json_str(entry, "table", NULL);
-    }
+    for (size_t i = 0; i < t->entry_count; i++)
+        if (t->entries[i].table.id == id)
+            return t->entries[i].name;
     return NULL;
 }
 

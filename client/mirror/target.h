@@ -11,6 +11,8 @@ struct target {
     const char *db;
     char txn[24]; /* the open transaction, or "" */
     struct json_doc *listing;
+    struct target_entry *entries; /* of the listing, by name */
+    size_t entry_count;
     struct tg_errmsg *msg;
 };
 
@@ -24,8 +26,10 @@ int target_sql(struct target *target, const char *verb, const char *name, const 
                const char *other);
 /* Appends a text that is equal for tables with the same columns, types and key, in the same order. */
 int target_describe(struct target *target, const char *name, struct buf *out);
+int target_count_buckets(struct target *target, const char *name, unsigned *buckets);
 /* Fetches the list that target_find() searches. */
 int target_list(struct target *target);
+void target_free_list(struct target *target);
 const struct json_value *target_tables(const struct target *target); /* that list's entries */
 struct target_table target_find(const struct target *target, const char *name);
 /* The name that the last listing has for a table, or NULL. Valid until the next listing. */

@@ -353,6 +353,16 @@ def test_table_of_a_user_is_never_dropped(m):
     assert m.table_names() == names
 
 
+def test_table_that_has_grown_is_rebucketed_before_the_overwrite(m):
+    m.source(TABLE)
+    m.sync()
+    ids = table_ids(m)
+    m.source(REWRITE, f"UPDATE pg_class SET relpages = {5 * 2**30 // 8192} WHERE relname = 't'")
+    assert m.sync() == {"t"} and table_ids(m) == ids
+    assert "BUCKETS 6" in m.target("SHOW CREATE TABLE t")[0][1]
+    assert not m.sync() and m.log().count("needs a new copy") == 1
+
+
 def test_drop_removes_an_unfinished_copy(m):
     m.source(TABLE)
     copy_half(m)
