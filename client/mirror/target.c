@@ -59,7 +59,6 @@ static void append_columns_and_key(struct slice statement, struct buf *out)
     }
 }
 
-/* DESCRIBE would show neither the order of the key nor whether a time has a zone. */
 /* Runs "VERB `name`". *data is valid until the next request. */
 static int show(struct target *t, const char *verb, const char *name,
                 const struct json_value **data)
@@ -73,6 +72,7 @@ static int show(struct target *t, const char *verb, const char *name,
     return err != 0 ? tg_wrap(t->msg, err, "%s %s", verb, name) : 0;
 }
 
+/* DESCRIBE would show neither the order of the key nor whether a time has a zone. */
 int target_describe(struct target *t, const char *name, struct buf *out)
 {
     const struct json_value *data;
