@@ -294,7 +294,8 @@ def test_source_is_restored_from_a_dump(m, is_rename_seen):
     assert m.target("SELECT * FROM people") == [[1, None, "plain"]]
 
 
-def test_source_is_promoted(m):
+@pytest.mark.parametrize("is_slot_lost", [True, False])
+def test_source_is_promoted(m, is_slot_lost):
     m.source(USERS)
     catch_up(m, *FLAG)
     m.source(RENAME)
@@ -302,7 +303,9 @@ def test_source_is_promoted(m):
     (m.postgres.folder / "data/standby.signal").touch()
     m.postgres.start()
     m.source("SELECT pg_promote()")
-    assert "copied table users" in catch_up(m)
+    if is_slot_lost:
+        m.source(f"SELECT pg_drop_replication_slot('{m.slot}')")
+    assert ("copied table users" in catch_up(m)) == is_slot_lost
 
 
 def test_as_text_follows_a_rename_and_adds_up(m):
