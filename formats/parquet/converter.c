@@ -6,12 +6,14 @@
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
+#include <sched.h>
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <utlist.h>
@@ -30,7 +32,7 @@ enum { REASON_BYTES = 300 /* in an error message */, CRASH_REPORT_BYTES = 3072 /
 
 /* After this much input, the converter of an export gets a tenth of a load's share of a busy CPU. A
  * small file costs loads little, and would only be delayed. */
-enum { LOW_PRIORITY_BYTES = 1 << 20, LOW_PRIORITY_NICE = 10 };
+enum { LOW_PRIORITY_BYTES = 1 << 20, LOW_PRIORITY_NICE = 10, LOW_PRIORITY_SLICE_NS = 100000000 };
 
 static pthread_mutex_t slots_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct converter *slots; /* all converters of this process */
@@ -352,6 +354,26 @@ static int pump(struct converter *c, struct slice *input, struct tg_errmsg *msg)
                                                          : err;
 }
 
+/* Makes a process yield the CPU to loads. The nice value lowers only its share, so a thread that
+ * wakes would still wait for the end of the process's time slice. From Linux 6.12, a thread preempts
+ * one that has asked for a longer slice; earlier kernels ignore the request. */
+static void lower_priority(pid_t pid)
+{
+    /* The first version of sched_attr in sched_setattr(2), which glibc declares only from 2.41. */
+    struct {
+        uint32_t size, policy;
+        uint64_t flags;
+        int32_t nice;
+        uint32_t priority;
+        uint64_t runtime_ns, deadline_ns, period_ns;
+    } attributes = {.size = sizeof attributes,
+                    .policy = SCHED_BATCH,
+                    .nice = getpriority(PRIO_PROCESS, 0) + LOW_PRIORITY_NICE,
+                    .runtime_ns = LOW_PRIORITY_SLICE_NS};
+
+    (void)syscall(SYS_sched_setattr, pid, &attributes, 0);
+}
+
 int converter_write(struct converter *c, struct slice input, struct tg_errmsg *msg)
 {
     const bool was_small = c->input_bytes < LOW_PRIORITY_BYTES;
@@ -359,8 +381,7 @@ int converter_write(struct converter *c, struct slice input, struct tg_errmsg *m
 
     c->input_bytes += input.len;
     if (c->options.is_export && c->pid > 0 && was_small && c->input_bytes >= LOW_PRIORITY_BYTES)
-        (void)setpriority(PRIO_PROCESS, (id_t)c->pid,
-                          getpriority(PRIO_PROCESS, 0) + LOW_PRIORITY_NICE);
+        lower_priority(c->pid);
     while (err == 0 && input.len > 0)
         err = c->pid > 0 ? pump(c, &input, msg)
                          : tg_fail(msg, TG_IO, "the Parquet converter ended before its input");
