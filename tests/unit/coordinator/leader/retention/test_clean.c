@@ -220,12 +220,15 @@ static int resolve(struct fixture *f, struct msg_read_point message)
 
 static int read_at(struct fixture *f, enum read_at at, uint64_t value)
 {
-    return resolve(f, (struct msg_read_point){.bound = {at, value, "s"}});
+    return resolve(f,
+                   (struct msg_read_point){.bound = {.at = at, .value = value, .savepoint = "s"}});
 }
 
 static int changes_after(struct fixture *f, enum read_at at, uint64_t value)
 {
-    return resolve(f, (struct msg_read_point){.with_changes = true, .after = {at, value, "s"}});
+    return resolve(f,
+                   (struct msg_read_point){.with_changes = true,
+                                           .after = {.at = at, .value = value, .savepoint = "s"}});
 }
 
 static void pin(struct fixture *f, node_id id, version_t version, bool onward)

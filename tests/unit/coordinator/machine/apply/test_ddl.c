@@ -51,7 +51,8 @@ static void test_tablets_and_tables_are_limited(void **state)
     struct state_builder *b = *state;
     char name[NAME_BYTES];
     assert_int_equal(state_tablets_max(&b->state), TABLETS_DEFAULT_MAX);
-    struct command set = {.type = COMMAND_SET_LIMITS, .limits = {{1, 1, 1, 1, false}, 1024}};
+    struct command set = {.type = COMMAND_SET_LIMITS,
+                          .limits = {.limits = {1, 1, 1, 1, false}, .tablets_max = 1024}};
     assert_int_equal(state_builder_apply(b, &set), 0);
     state_builder_restore(b);
 

@@ -303,7 +303,8 @@ static void test_entries_count_toward_limits(void **state)
 {
     (void)state;
     struct tg_errmsg msg;
-    struct command set = {.type = COMMAND_SET_LIMITS, .limits = {{9, 9, 1 << 20, 1, false}, 64}};
+    struct command set = {.type = COMMAND_SET_LIMITS,
+                          .limits = {.limits = {9, 9, 1 << 20, 1, false}, .tablets_max = 64}};
     assert_int_equal(apply(&set), 0);
     const uint64_t bytes = state_bytes(&b->state);
     for (int tables = 1; tables < 64 / TABLE_COST_TABLETS; tables++) {
