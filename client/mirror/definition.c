@@ -87,7 +87,10 @@ static void choose_format(const struct json_value *entry, struct source_column *
     format->delimiter = is_list ? (uint8_t)client_json_str(element, "delimiter", ",")[0] : 0;
     format->is_number = is_number(base);
     format->invalid_as_null = !is_key && client_json_uint(entry, "invalid_as_null") != 0;
-    column->type = is_list ? (struct column_type){.kind = TYPE_ARRAY} : format->scalar;
+    if (is_list)
+        column->type = (struct column_type){.kind = TYPE_ARRAY};
+    else
+        column->type = format->scalar;
     column->is_instant = base == OID_TIMESTAMPTZ && column->type.kind == TYPE_DATETIME;
 }
 

@@ -42,8 +42,10 @@ static bool read_bare(struct pg_array *array, struct pg_value *element)
     while (array->at < array->text.len && array->text.data[array->at] != array->delimiter)
         array->at++;
     const struct slice word = slice_of(array->text.data + start, array->at - start);
-    *element = slice_equal_str(word, "NULL") ? (struct pg_value){.kind = PG_NULL}
-                                             : (struct pg_value){PG_TEXT, word};
+    if (slice_equal_str(word, "NULL"))
+        *element = (struct pg_value){.kind = PG_NULL};
+    else
+        *element = (struct pg_value){PG_TEXT, word};
     return word.len > 0 && word.data[0] != '{';
 }
 
