@@ -177,7 +177,7 @@ static int drop(struct mirror *m)
     const char *slot = m->settings[SETTING_SLOT];
     int err = drop_slot(m);
     const bool existed = PQntuples(m->catalog.result) > 0;
-    struct publication publication;
+    struct publication publication = {0};
 
     if (err != 0 || (err = publication_read(&m->catalog, &publication)) != 0 ||
         (err = publication_drop(&m->catalog)) != 0)
@@ -266,7 +266,7 @@ static int check_slot(const struct command *command, struct mirror *m, bool *is_
 {
     const char *slot = m->settings[SETTING_SLOT];
     struct source *catalog = &m->catalog;
-    struct publication publication;
+    struct publication publication = {0};
     int err = publication_read(catalog, &publication);
 
     if (err == 0)
