@@ -39,7 +39,7 @@ int publication_prepare(struct source *source, uint64_t *version)
     static const char complete[] =
         "SELECT format('ALTER PUBLICATION %I SET (%s, publish = %L)', pubname, wanted_options, "
         "  'insert, update, delete, truncate') FROM (" SQL_PUBLICATION ") pub WHERE is_own";
-    struct publication publication;
+    struct publication publication = {0};
     int err;
 
     if ((err = run_returned(source, create)) != 0 || (err = run_returned(source, complete)) != 0 ||
@@ -92,7 +92,7 @@ static int set_tables(struct source *source, const char *name, const PGresult *l
 
 int publication_follow(struct source *source, uint64_t version, const PGresult *list)
 {
-    struct publication publication;
+    struct publication publication = {0};
     const int err = publication_read(source, &publication);
 
     if (err != 0)
