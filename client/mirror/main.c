@@ -474,28 +474,6 @@ static int run(struct command *command)
     }
 }
 
-/* libpq's errors quote what it could not parse, which may be a part of the password. Also hides a
- * password from ps. Returns a copy, or NULL. */
-static char *take_url(char *argument)
-{
-    PQconninfoOption *options = PQconninfoParse(argument, NULL);
-    bool is_valid = options != NULL, has_password = false;
-
-    for (const PQconninfoOption *option = options; is_valid && option->keyword != NULL; option++) {
-        if (option->val == NULL)
-            continue;
-        has_password |= option->dispchar[0] == '*';
-        if (strcmp(option->keyword, "host") == 0 || strcmp(option->keyword, "port") == 0 ||
-            strcmp(option->keyword, "dbname") == 0)
-            is_valid = strchr(option->val, '@') == NULL || strstr(argument, "://") == NULL;
-    }
-    PQconninfoFree(options);
-    char *url = is_valid ? tg_must_strdup(argument) : NULL;
-    if (has_password)
-        memset(argument, 'x', strlen(argument));
-    return url;
-}
-
 /* Installs the signal handlers, opens the clients of Tidegate and runs the command. Returns the exit
  * status. */
 static int connect_and_run(struct command *command)
@@ -520,48 +498,121 @@ static int connect_and_run(struct command *command)
     return rc;
 }
 
-/* Joins the values of a repeated flag with commas. Returns the text in `joined`, or NULL without values. */
-static const char *join_values(const struct string_list *values, struct buf *joined)
+/* ---- The command line ---- */
+
+/* The flags that name columns. Errors say to add these, and if they could not be repeated, a user might
+ * replace one. */
+struct column_lists {
+    struct string_list as_type, as_text, as_null, invalid_as_null;
+};
+
+/* libpq's errors quote what it could not parse, which may be a part of the password. Also hides a
+ * password from ps. Returns a copy, or NULL. */
+static char *take_url(char *argument)
 {
-    for (size_t i = 0; i < values->count; i++)
-        buf_printf(joined, "%s%s", i > 0 ? "," : "", values->items[i]);
-    TG_CHECK_MEMORY(buf_cstr(joined) != NULL);
-    return values->count > 0 ? buf_cstr(joined) : NULL;
+    PQconninfoOption *options = PQconninfoParse(argument, NULL);
+    bool is_valid = options != NULL, has_password = false;
+
+    for (const PQconninfoOption *option = options; is_valid && option->keyword != NULL; option++) {
+        if (option->val == NULL)
+            continue;
+        has_password |= option->dispchar[0] == '*';
+        if (strcmp(option->keyword, "host") == 0 || strcmp(option->keyword, "port") == 0 ||
+            strcmp(option->keyword, "dbname") == 0)
+            is_valid = strchr(option->val, '@') == NULL || strstr(argument, "://") == NULL;
+    }
+    PQconninfoFree(options);
+    char *url = is_valid ? tg_must_strdup(argument) : NULL;
+    if (has_password)
+        memset(argument, 'x', strlen(argument));
+    return url;
 }
 
-int main(int argc, char **argv)
+/* Joins the values of a repeated flag with commas. Returns a new string, or NULL without values. */
+static char *join_values(const struct string_list *values)
 {
-    struct command command = {.connect = CLI_CONNECT_INIT};
-    /* Errors say to add these flags. If they could not be repeated, a user might replace one. */
-    struct string_list as_type = {0}, as_text = {0}, as_null = {0}, invalid_as_null = {0};
+    struct buf joined = BUF_INIT;
+
+    for (size_t i = 0; i < values->count; i++)
+        buf_printf(&joined, "%s%s", i > 0 ? "," : "", values->items[i]);
+    TG_CHECK_MEMORY(buf_cstr(&joined) != NULL);
+    char *text = values->count > 0 ? tg_must_strdup(buf_cstr(&joined)) : NULL;
+    buf_close(&joined);
+    return text;
+}
+
+/* Reports flags that do not go together. Returns CLI_OK or the exit status. */
+static int check_flags(const struct command *command, const struct cli_usage *usage,
+                       const struct cli_args *args)
+{
+    if (args->count != 2 || command->once + command->verify + command->drop > 1)
+        return cli_usage_error(
+            usage, "expected a source, a database, and at most one of --once, --verify and --drop");
+    if (command->retry != NULL && !command->once)
+        return cli_usage_error(usage, "--retry needs --once, so that no restart reads the tables "
+                                      "again; a running mirror makes way for it");
+    if (command->columns.as_is != NULL && !command->once)
+        return cli_usage_error(usage, "--as-is needs --once, so that no restart applies it to "
+                                      "another column that has taken the name");
+    for (size_t i = 0; i < command->properties.count; i++)
+        if (command->location == NULL || strchr(command->properties.items[i], '=') == NULL)
+            return cli_usage_error(usage, "--property needs NAME=VALUE and --export");
+    return CLI_OK;
+}
+
+/* Replaces the export's properties by copies, and hides their values from ps, since one may be a secret
+ * key. */
+static void take_properties(struct string_list *properties)
+{
+    for (size_t i = 0; i < properties->count; i++) {
+        char *copy = tg_must_strdup(properties->items[i]);
+
+        secret_hide(strchr(properties->items[i], '=') + 1);
+        properties->items[i] = copy;
+    }
+}
+
+static void take_columns(const struct column_lists *lists, struct column_flags *columns)
+{
+    columns->as_type = join_values(&lists->as_type);
+    columns->as_text = join_values(&lists->as_text);
+    columns->as_null = join_values(&lists->as_null);
+    columns->invalid_as_null = join_values(&lists->invalid_as_null);
+}
+
+/* Fills in the command. Returns CLI_OK, after which the caller calls free_command(), or else
+ * CLI_HELP_SHOWN or the exit status. */
+static int parse_command(int argc, char **argv, struct command *command)
+{
+    struct column_lists lists = {0};
     const struct cli_flag flags[] = {
-        CLI_CLUSTER_TABLE(command.connect),
-        {"once", 0, CLI_BOOL, &command.once, 0, NULL, "exit after catching up"},
-        {"verify", 0, CLI_BOOL, &command.verify, 0, NULL,
+        CLI_CLUSTER_TABLE(command->connect),
+        {"once", 0, CLI_BOOL, &command->once, 0, NULL, "exit after catching up"},
+        {"verify", 0, CLI_BOOL, &command->verify, 0, NULL,
          "compare both sides at one position, and exit"},
-        {"drop", 0, CLI_BOOL, &command.drop, 0, NULL,
+        {"drop", 0, CLI_BOOL, &command->drop, 0, NULL,
          "remove the slot and the publication, and exit"},
-        {"tables", 0, CLI_TEXT, &command.settings[SETTING_TABLES], 0, "LIST",
+        {"tables", 0, CLI_TEXT, &command->settings[SETTING_TABLES], 0, "LIST",
          "comma-separated [SCHEMA.]TABLE or SCHEMA.*; -ENTRY excludes (default *)"},
-        {"retry", 0, CLI_TEXT, &command.retry, 0, "LIST",
+        {"retry", 0, CLI_TEXT, &command->retry, 0, "LIST",
          "with --once: copy these tables again if they have stopped"},
-        {"as-type", 0, CLI_LIST, &as_type, 0, "LIST",
+        {"as-type", 0, CLI_LIST, &lists.as_type, 0, "LIST",
          "choose types, as in 'fees.amount=DECIMAL(20,4)'; may be repeated"},
-        {"as-text", 0, CLI_LIST, &as_text, 0, "LIST",
+        {"as-text", 0, CLI_LIST, &lists.as_text, 0, "LIST",
          "store each [SCHEMA.]TABLE.COLUMN as text; may be repeated"},
-        {"as-null", 0, CLI_LIST, &as_null, 0, "LIST",
+        {"as-null", 0, CLI_LIST, &lists.as_null, 0, "LIST",
          "store NULL in each [SCHEMA.]TABLE.COLUMN; may be repeated"},
-        {"invalid-as-null", 0, CLI_LIST, &invalid_as_null, 0, "LIST",
+        {"invalid-as-null", 0, CLI_LIST, &lists.invalid_as_null, 0, "LIST",
          "the same, but only for values that cannot be stored"},
-        {"as-is", 0, CLI_TEXT, &command.columns.as_is, 0, "LIST",
+        {"as-is", 0, CLI_TEXT, &command->columns.as_is, 0, "LIST",
          "with --once: undo those four flags, and copy each column"},
-        {"slot", 0, CLI_TEXT, &command.settings[SETTING_SLOT], 0, "NAME",
+        {"slot", 0, CLI_TEXT, &command->settings[SETTING_SLOT], 0, "NAME",
          "name of the slot and the publication (default tidegate_DB)"},
-        {"publication", 0, CLI_TEXT, &command.settings[SETTING_PUBLICATION], 0, "NAME",
+        {"publication", 0, CLI_TEXT, &command->settings[SETTING_PUBLICATION], 0, "NAME",
          "use this publication instead, and never change or drop it"},
-        {"export", 0, CLI_TEXT, &command.location, 0, "LOCATION",
+        {"export", 0, CLI_TEXT, &command->location, 0, "LOCATION",
          "also export the database to Iceberg, as the job DB.lake"},
-        {"property", 0, CLI_LIST, &command.properties, 0, "K=V",
+        {"property", 0, CLI_LIST, &command->properties, 0, "K=V",
          "a property of that export; may be repeated"}};
     const struct cli_usage usage = {
         "tidegate mirror [FLAGS] SOURCE DB",
@@ -571,53 +622,45 @@ int main(int argc, char **argv)
         "columns. Those flags add to the remembered columns, and follow their renames.",
         flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
+    int rc = cli_flags_parse(&usage, argc - 1, argv + 1, &args);
+
+    if (rc != CLI_OK || (rc = check_flags(command, &usage, &args)) != CLI_OK)
+        return rc;
+    for (int i = 1; i < argc; i++)
+        if (argv[i] == args.items[0] && (command->url = take_url(argv[i])) == NULL)
+            return cli_usage_error(&usage, "the source is not a valid URL or connection string; "
+                                           "percent-encode special characters");
+    command->connect.db = args.items[1];
+    take_properties(&command->properties);
+    take_columns(&lists, &command->columns);
+    return CLI_OK;
+}
+
+static void free_command(struct command *command)
+{
+    free(command->url);
+    free((char *)command->columns.as_type);
+    free((char *)command->columns.as_text);
+    free((char *)command->columns.as_null);
+    free((char *)command->columns.invalid_as_null);
+    for (size_t i = 0; i < command->properties.count; i++)
+        free((char *)command->properties.items[i]);
+    for (int i = 0; i < SETTING_COUNT; i++)
+        free(command->last_settings[i]);
+}
+
+int main(int argc, char **argv)
+{
+    struct command command = {.connect = CLI_CONNECT_INIT};
 
     crash_install("tidegate-mirror", version_with_commit);
     client_set_allocators();
     if (argc == 2 && strcmp(argv[1], "--version") == 0)
         return printf("tidegate-mirror %s\n", version_with_commit) < 0;
-    int rc = cli_flags_parse(&usage, argc - 1, argv + 1, &args);
+    int rc = parse_command(argc, argv, &command);
     if (rc != CLI_OK)
         return rc == CLI_HELP_SHOWN ? CLI_OK : rc;
-    if (args.count != 2 || command.once + command.verify + command.drop > 1)
-        return cli_usage_error(
-            &usage,
-            "expected a source, a database, and at most one of --once, --verify and --drop");
-    if (command.retry != NULL && !command.once)
-        return cli_usage_error(&usage, "--retry needs --once, so that no restart reads the tables "
-                                       "again; a running mirror makes way for it");
-    if (command.columns.as_is != NULL && !command.once)
-        return cli_usage_error(&usage, "--as-is needs --once, so that no restart applies it to "
-                                       "another column that has taken the name");
-    for (size_t i = 0; i < command.properties.count; i++)
-        if (command.location == NULL || strchr(command.properties.items[i], '=') == NULL)
-            return cli_usage_error(&usage, "--property needs NAME=VALUE and --export");
-    for (int i = 1; i < argc; i++)
-        if (argv[i] == args.items[0] && (command.url = take_url(argv[i])) == NULL)
-            return cli_usage_error(&usage, "the source is not a valid URL or connection string; "
-                                           "percent-encode special characters");
-    char *properties[STRING_LIST_MAX]; /* copies, since ps must not show a secret key */
-    for (size_t i = 0; i < command.properties.count; i++) {
-        properties[i] = tg_must_strdup(command.properties.items[i]);
-        secret_hide(strchr(command.properties.items[i], '=') + 1);
-        command.properties.items[i] = properties[i];
-    }
-    struct buf text_columns = BUF_INIT, null_columns = BUF_INIT;
-    struct buf typed_columns = BUF_INIT, invalid_columns = BUF_INIT;
-    command.columns.as_type = join_values(&as_type, &typed_columns);
-    command.columns.invalid_as_null = join_values(&invalid_as_null, &invalid_columns);
-    command.columns.as_text = join_values(&as_text, &text_columns);
-    command.columns.as_null = join_values(&as_null, &null_columns);
-    command.connect.db = args.items[1];
     rc = connect_and_run(&command);
-    free(command.url);
-    buf_close(&text_columns);
-    buf_close(&null_columns);
-    buf_close(&typed_columns);
-    buf_close(&invalid_columns);
-    for (int i = 0; i < SETTING_COUNT; i++)
-        free(command.last_settings[i]);
-    for (size_t i = 0; i < command.properties.count; i++)
-        free(properties[i]);
+    free_command(&command);
     return rc;
 }
