@@ -124,7 +124,7 @@ static void note_success(struct mirror *m, struct mirror_table *table)
         set_reason(table, "its rows are being read");
     table->wait.is_reported = false;
     table->wait.failures = 0;
-    stop_judge(m, table, STEP_COPY, 0);
+    stop_classify(m, table, STEP_COPY, 0);
     m->turn.has_work = true;
 }
 
@@ -136,7 +136,7 @@ static int note_failure(struct mirror *m, struct mirror_table *table, int err)
 
     source_close(&m->ranges);
     target_abort(&m->target, NULL);
-    if ((err = stop_judge(m, table, STEP_COPY, err)) == TG_DATA_QUALITY) {
+    if ((err = stop_classify(m, table, STEP_COPY, err)) == TG_DATA_QUALITY) {
         position_stop(table, m->msg.text);
         return position_commit(m);
     }

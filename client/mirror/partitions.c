@@ -203,7 +203,7 @@ int partitions_delete(struct mirror *m, struct mirror_table *table)
         (err = source_current_lsn(&m->catalog, &searched_lsn)) != 0)
         return err;
     if (result == FOUND_NONE)
-        err = stop_judge(m, table, STEP_STATEMENT, delete_rows(m, table));
+        err = stop_classify(m, table, STEP_STATEMENT, delete_rows(m, table));
     table->altered_lsn = searched_lsn;
     table->is_unsaved = true;
     if (err == TG_DATA_QUALITY)

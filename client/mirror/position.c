@@ -82,7 +82,7 @@ void position_stop(struct mirror_table *table, const char *reason)
     buf_append_u8(&text, ')');
     TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
     log_warn("mirror", "table %s is not mirrored: %s", table->name, buf_cstr(&text));
-    const uint64_t retry_us = table->retry_us; /* from stop_judge() */
+    const uint64_t retry_us = table->retry_us; /* from stop_classify() */
     position_mark(table, TABLE_SKIPPED, buf_cstr(&text));
     table->retry_us = retry_us;
     table->failed_hash = table->listed_hash;

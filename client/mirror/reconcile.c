@@ -29,7 +29,7 @@ static int fail_to_leave(struct mirror *m, struct mirror_table *table, int err)
 {
     const bool has_stopped = err == TG_REFUSED && table->state == TABLE_SKIPPED;
 
-    if (!has_stopped && (err = stop_judge(m, table, STEP_STATEMENT, err)) != TG_DATA_QUALITY)
+    if (!has_stopped && (err = stop_classify(m, table, STEP_STATEMENT, err)) != TG_DATA_QUALITY)
         return err;
     table->is_leaving = false;
     table->altered_lsn = 0;

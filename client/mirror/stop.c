@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A failure is saved with the table's row in the position table. Obstacles are found anew at each look
- * at the source's catalog. */
+/* A failure is saved with the table's row in the position table. Obstacles are found again each time
+ * the source's catalog is read. */
 #include "client/mirror/stop.h"
 
 #include "client/mirror/selection.h"
@@ -9,7 +9,7 @@
 #include "common/base/log.h"
 
 enum { LASTING_REFUSALS = 8, LASTING_MS = 30000 };
-/* The pause after a lasting refusal grows with the table, so that futile copies stay rare. */
+/* The pause after a lasting refusal grows with the table, so that copies that fail again stay rare. */
 enum { PAUSE_US = 600 * 1000000, PAUSE_BYTES_PER_US = 10 };
 
 /* Hashes the columns, which reflect the flags, and the file, which TRUNCATE changes. Partitions are
@@ -44,7 +44,7 @@ static void set_obstacle(PGresult *list, int row, struct tg_errmsg *reason)
         PQsetvalue(list, row, LISTED_OBSTACLE, reason->text, (int)strlen(reason->text)));
 }
 
-/* Gives an obstacle to the tables beyond the limit. Those that are mirrored keep their places. */
+/* Gives an obstacle to the tables beyond the limit. Tables that are already mirrored have priority. */
 static void apply_limit(const struct mirror *m, PGresult *list)
 {
     struct tg_errmsg reason;
@@ -58,11 +58,11 @@ static void apply_limit(const struct mirror *m, PGresult *list)
         for (int i = 0; i < PQntuples(list); i++) {
             const struct mirror_table *table = find_listed(m, list, i);
             const bool is_new = table == NULL || table->state == TABLE_SKIPPED;
-            const bool needs_place = PQgetisnull(list, i, LISTED_OBSTACLE) &&
+            const bool is_eligible = PQgetisnull(list, i, LISTED_OBSTACLE) &&
                                      PQgetlength(list, i, LISTED_COMMANDS) == 0 &&
                                      !has_failed(table, list, i);
 
-            if (is_new == wants_new && needs_place && ++count > MIRROR_TABLES_MAX)
+            if (is_new == wants_new && is_eligible && ++count > MIRROR_TABLES_MAX)
                 set_obstacle(list, i, &reason);
         }
     }
@@ -141,7 +141,7 @@ static struct stop_refusal *find_refusal(struct stop_refusal slots[MIRROR_TABLES
 
 /* Neither side says whether a refusal will last. One counts as lasting if it recurs for some time,
  * although all participants are alive and the position table accepts commits in between. */
-int stop_judge(struct mirror *m, struct mirror_table *table, enum stop_step step, int err)
+int stop_classify(struct mirror *m, struct mirror_table *table, enum stop_step step, int err)
 {
     struct stop_refusal *refusal = find_refusal(m->refusals->slots[step], table->oid);
     const uint64_t now_ms = mirror_now_ms();

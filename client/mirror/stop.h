@@ -32,7 +32,7 @@ bool stop_skip(const struct mirror *m, struct mirror_table *table, const char *r
 /* Takes the result of a step for one table, and returns the result to act on.
  * TG_REFUSED becomes TG_DATA_QUALITY if the refusal has lasted, and else TG_UNREACHABLE.
  * The former also sets table->retry_us, which position_stop() keeps. */
-int stop_judge(struct mirror *m, struct mirror_table *table, enum stop_step step, int err);
+int stop_classify(struct mirror *m, struct mirror_table *table, enum stop_step step, int err);
 /* Forgets the failures that were refusals, once their pause is over. Returns whether there were any. */
 bool stop_retry_refused(struct mirror *m);
 /* Forgets the failures of the tables in a list like that of --tables, which may be NULL.

@@ -228,7 +228,7 @@ static int load_batch(struct mirror *m)
                           "too many tables were truncated and updated at once");
         if (!has_changes(table) ||
             ((err = position_begin(m)) == 0 &&
-             (err = stop_judge(m, table, STEP_LOAD, changes_load(m, table))) == 0))
+             (err = stop_classify(m, table, STEP_LOAD, changes_load(m, table))) == 0))
             continue;
         target_abort(&m->target, NULL);
         if (err != TG_STALE && err != TG_DATA_QUALITY)

@@ -9,7 +9,7 @@
 
 #include "formats/iceberg/iceberg_state.h"
 
-/* Whether the current files have dead values that only writing them again from the table removes. */
+/* Whether the current files have deleted values that only a rewrite from the table removes. */
 bool lake_erasure_needs_rewrite(const struct iceberg_state *state);
 /* Records how far the current files and their snapshot are erased. Returns whether that is new. */
 bool lake_erasure_record(struct iceberg_state *state);

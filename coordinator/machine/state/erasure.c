@@ -84,18 +84,18 @@ const struct txn *erasure_blocking_txn(const struct state *state, const struct t
     return NULL;
 }
 
-/* The deadline has no room for a whole period without progress. So a clean that did not count is
- * repeated early, and one that could not yet raise `erased` waits a little for the horizon. */
+/* A whole interval without progress would miss the deadline. So the interval is shorter after a clean
+ * that did not count, and a little longer while the horizon is too low for a clean to raise `erased`. */
 bool erasure_clean_is_due(const struct table *table, uint64_t elapsed_ms)
 {
     const struct erasure *erasure = &table->retention.erasure;
-    uint64_t rest_ms = erasure->seconds * UINT64_C(1000) / ERASURE_CLEANS_PER_DEADLINE;
+    uint64_t interval_ms = erasure->seconds * UINT64_C(1000) / ERASURE_CLEANS_PER_DEADLINE;
 
     if (erasure->cleaned_seq == 0)
-        rest_ms /= 4;
+        interval_ms /= 4;
     else if (table->retention.issued.horizon < erasure->pending_until)
-        rest_ms += rest_ms / 4;
-    return erasure->cleaned_ms == 0 || elapsed_ms >= erasure->cleaned_ms + rest_ms;
+        interval_ms += interval_ms / 4;
+    return erasure->cleaned_ms == 0 || elapsed_ms >= erasure->cleaned_ms + interval_ms;
 }
 
 bool erasure_needs_clustering(const struct table *table, const struct partition *partition)
