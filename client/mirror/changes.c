@@ -390,7 +390,8 @@ int changes_load(struct mirror *m, struct mirror_table *table)
 
     c->m = m;
     c->table = table;
-    c->is_exact = copy_state_is_exact(table, m->lsn);
+    c->is_exact =
+        copy_state_is_exact(table, mirror_table_is_delayed(table) ? table->delayed_lsn : m->lsn);
     c->d = table->definition;
     for (uint32_t i = 0; i < c->d->count; i++) {
         json_append_cstr(&c->labels[i], c->d->columns[i].name);

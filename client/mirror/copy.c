@@ -21,7 +21,8 @@
  *    and omits a large value would, so the new key is noted in moved_keys, and that row is read again
  *    like a range. If rows keep moving faster than they are read, a snapshot finishes the copy.
  * 4. A range is read with the staging table's definition. reconcile.c alters that table as it would
- *    the real one, or else abandons the copy. Ranges pause while the columns are ahead of the position.
+ *    the real one, or else abandons the copy. Ranges pause while the columns are ahead of the position,
+ *    and while the table is delayed.
  *
  * A change of a table without a key cannot be repeated. Such a table is read in one piece, in the
  * snapshot of a temporary slot, while all tables wait at exactly that snapshot's position.
@@ -95,7 +96,8 @@ static bool is_ready(const struct mirror_table *table)
     const struct copy_wait *wait = &table->wait;
 
     return table->state == TABLE_COPYING && !table->is_leaving && table->earlier == NULL &&
-           wait->listed != NULL && mirror_now_ms() >= wait->retry_ms;
+           !mirror_table_is_delayed(table) && wait->listed != NULL &&
+           mirror_now_ms() >= wait->retry_ms;
 }
 
 static bool may_read(const struct mirror_table *table)

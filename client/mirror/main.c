@@ -355,7 +355,7 @@ static int follow(struct command *command, struct mirror *m)
         FOR_EACH_TABLE (table, m)
             end = MAX(end, table->altered_lsn);
         end = MAX(end, m->received.lsn);
-        if (position_count(m, TABLE_COPYING) > 0) {
+        if (position_count(m, TABLE_COPYING) > 0 || position_has_repeats(m)) {
             err = stream_step(m, UINT64_MAX);
         } else if (command->location != NULL) {
             err = cli_export_database(command->client, m->target.db, command->location,
@@ -426,6 +426,8 @@ static void close_mirror(struct mirror *m)
     source_close(&m->ranges);
     source_close(&m->catalog);
     position_clear(m);
+    if (m->spill != NULL)
+        fclose(m->spill);
     for (int i = 0; i < SETTING_COUNT; i++)
         free(m->settings[i]);
     free(m->accepted_tables);

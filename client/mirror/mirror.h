@@ -3,7 +3,7 @@
  * starts from the position table, as after a crash. Single-threaded.
  *
  * The invariant: in every version of the position table, each table that is `current` has exactly the
- * source's transactions that committed before `lsn`.
+ * source's transactions that committed before `lsn`. The slot retains all that a delayed table lacks.
  *
  * TG_DATA_QUALITY from the copy or load of a table stops that table; see stop.h. TG_INVALID and TG_IO,
  * which is a failure of the spill file, need an operator and end the process. Other errors may pass. */
@@ -30,7 +30,7 @@ enum { MIRROR_TABLES_MAX = 1000 }; /* one transaction must be able to load them 
 enum table_state {
     TABLE_COPYING,  /* its changes go to its staging table, and are ignored without one */
     TABLE_SKIPPED,  /* has stopped, or was never mirrored; see `reason` */
-    TABLE_ALTERING, /* gets its changes, but has later columns or an earlier name */
+    TABLE_ALTERING, /* follows the stream, but has later columns or an earlier name, or is delayed */
     TABLE_CURRENT,
     TABLE_REMOVED /* until the next commit deletes its row */
 };
@@ -41,13 +41,14 @@ struct written_partition {
     bool is_identified; /* see definition_is_identified() */
 };
 
-/* What a batch has for one table. */
+/* What a batch has for one table; for a delayed table, all batches since its delayed_lsn. */
 struct table_changes {
     struct spool spool;    /* before each RELATION, it has the 4 bytes of relation_xid */
     struct buf partitions; /* of struct written_partition */
     bool has_rows, has_relation, is_truncated;
     bool has_unchanged, has_old_rows; /* the latter: an update or a delete */
     bool may_move_unchanged;          /* to another key */
+    bool are_postponed;               /* the present batch does not load them */
     uint64_t invalid_count;           /* of values that its last load has replaced by NULL */
 };
 
@@ -60,6 +61,11 @@ struct mirror_table {
     uint64_t listed_hash;     /* of its definition in the source */
     uint64_t failed_hash;     /* that hash at position_stop(); 0 after position_mark() */
     uint64_t retry_us;        /* when that failure is forgotten, since 1970; 0 for never */
+
+    /* If this is not 0, the table is delayed: its load was refused, so its destination has only the
+     * commits before this position. See stream.c. */
+    uint64_t delayed_lsn;
+    uint64_t repeat_ms; /* when a refused load or statement is repeated; 0 if there is none */
 
     /* If this is not NULL, `id`, `version` and `definition` describe the staging table. */
     struct staging *staging;
@@ -164,7 +170,7 @@ struct mirror {
     bool is_reconciling;  /* so new tables may be missing */
     uint64_t saved_ms, reported_ms;
     bool has_progressed;
-    FILE *spill;
+    FILE *spill;               /* of the spools; see spool.h */
     struct pg_message message; /* scratch space */
     struct progress_bar bar;
     uint64_t copied_bytes;
@@ -199,6 +205,11 @@ static inline bool mirror_table_is_altering(const struct mirror_table *table)
     return table->state == TABLE_ALTERING || table->earlier != NULL;
 }
 
+static inline bool mirror_table_is_delayed(const struct mirror_table *table)
+{
+    return table->delayed_lsn != 0;
+}
+
 /* The name of the table in Tidegate that gets the table's changes. */
 static inline const char *mirror_table_destination(const struct mirror_table *table)
 {
@@ -222,6 +233,12 @@ static inline uint64_t mirror_now_ms(void)
     return clock_monotonic_ms(clock_system());
 }
 
+/* Whether a statement that renames or drops the table, or deletes its rows, must wait for a refusal. */
+static inline bool mirror_table_awaits_repeat(const struct mirror_table *table)
+{
+    return mirror_table_is_delayed(table) || mirror_now_ms() < table->repeat_ms;
+}
+
 /* Whether the stream may name former partitions of the table that have a left-out column. */
 static inline bool mirror_table_needs_backlog(const struct mirror_table *table)
 {
@@ -240,7 +257,8 @@ static inline bool mirror_table_needs_backlog(const struct mirror_table *table)
 struct mirror_table *position_find(const struct mirror *m, uint32_t oid);
 struct mirror_table *position_add(struct mirror *m, uint32_t oid, const char *name);
 /* A table with a staging table stays TABLE_COPYING if `state` is TABLE_ALTERING or TABLE_CURRENT,
- * which then refer to the staging table. Any other state abandons the copy. */
+ * which then refer to the staging table. Any other state abandons the copy. A delayed table stays so
+ * with TABLE_ALTERING, and must not become TABLE_CURRENT. */
 void position_mark(struct mirror_table *table, enum table_state state, const char *reason);
 /* Stops a table after an error that concerns only that table, and logs `reason`, which says what
  * to do. The table keeps its rows, and stop.h says when it is read again.
@@ -248,6 +266,10 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
 void position_stop(struct mirror_table *table, const char *reason);
 unsigned position_count(const struct mirror *m, enum table_state state);
 bool position_has_followers(const struct mirror *m);
+/* Whether a refused load or statement has yet to be repeated. */
+bool position_has_repeats(const struct mirror *m);
+/* The position before which no table needs the stream: m->lsn, unless a table is delayed. */
+uint64_t position_oldest_lsn(const struct mirror *m);
 /* For a new source: gives each table the oid that the source's table of its name has. */
 int position_match_names(struct mirror *m);
 void position_clear_changes(struct mirror_table *table);

@@ -117,7 +117,7 @@ bool partitions_are_leaving(const struct mirror_table *table)
 bool partitions_are_due(const struct mirror *m, const struct mirror_table *table, uint64_t lsn)
 {
     return lsn >= table->altered_lsn && !table->is_leaving && partitions_are_leaving(table) &&
-           (!table->definition->is_detaching || m->is_brief);
+           (!table->definition->is_detaching || m->is_brief) && !mirror_table_awaits_repeat(table);
 }
 
 enum search_result { FOUND_NONE, FOUND_SOME, SEARCH_AGAIN };
@@ -208,7 +208,7 @@ int partitions_delete(struct mirror *m, struct mirror_table *table)
     table->is_unsaved = true;
     if (err == TG_DATA_QUALITY)
         position_mark(table, TABLE_COPYING, m->msg.text);
-    else if (err != 0)
+    else if (err != 0 && err != TG_BUSY)
         return err;
     else if (result == FOUND_SOME)
         position_mark(table, TABLE_COPYING,

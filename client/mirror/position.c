@@ -13,8 +13,11 @@
 enum { VISIBLE_POLLS = 600, VISIBLE_POLL_US = 50000 };
 
 static const char *const STATES[] = {"copying", "skipped", "altering", "current", "removed"};
+/* Replaces "altering" for a delayed table. Release 0.3 copies a table whose state it does not know. */
+static const char DELAYED[] = "delayed";
 /* The columns that release 0.3 lacks. */
-#define ADDED_COLUMNS "copy STRING, copy_definition STRING, failed_hash BIGINT, retry_us BIGINT"
+#define ADDED_COLUMNS \
+    "copy STRING, copy_definition STRING, failed_hash BIGINT, retry_us BIGINT, delayed_lsn BIGINT"
 static const char COLUMNS[] =
     "(oid BIGINT NOT NULL, name STRING, state STRING, reason STRING, lsn STRING, lag_ms BIGINT, "
     "lag_bytes BIGINT, retained_bytes BIGINT, table_id BIGINT, table_version BIGINT, "
@@ -53,6 +56,7 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
     const bool keeps_copy =
         table->staging != NULL && (state == TABLE_ALTERING || state == TABLE_CURRENT);
 
+    TG_CHECK(state != TABLE_CURRENT || !mirror_table_is_delayed(table));
     if (state == TABLE_COPYING && mirror_table_follows(table) && !is_being_dropped)
         log_warn("mirror", "table %s needs a new copy: %s", table->name, reason);
     if (!keeps_copy) {
@@ -66,6 +70,7 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
         definition_free(table->earlier);
         table->earlier = NULL;
         table->has_written_removed = false;
+        table->delayed_lsn = table->repeat_ms = 0;
     }
     if (state != TABLE_ALTERING && !table->is_leaving)
         table->altered_lsn = 0; /* a restored source may never reach it */
@@ -104,6 +109,24 @@ bool position_has_followers(const struct mirror *m)
         if (mirror_table_follows(table))
             return true;
     return false;
+}
+
+bool position_has_repeats(const struct mirror *m)
+{
+    FOR_EACH_TABLE (table, m)
+        if (mirror_table_is_delayed(table) || table->repeat_ms != 0)
+            return true;
+    return false;
+}
+
+uint64_t position_oldest_lsn(const struct mirror *m)
+{
+    uint64_t lsn = m->lsn;
+
+    FOR_EACH_TABLE (table, m)
+        if (mirror_table_is_delayed(table))
+            lsn = MIN(lsn, table->delayed_lsn);
+    return lsn;
 }
 
 /* Gives a table another oid. Its former oid goes to the table that had the new one, or else to a removed
@@ -218,7 +241,9 @@ static bool read_row(void *data, const struct json_value *row)
         snprintf(table->note, sizeof table->note, "%s", reason);
         return true;
     }
-    const bool is_altering = table->id != 0 && strcmp(state, STATES[TABLE_ALTERING]) == 0;
+    const bool is_delayed = strcmp(state, DELAYED) == 0;
+    const bool is_altering =
+        table->id != 0 && (is_delayed || strcmp(state, STATES[TABLE_ALTERING]) == 0);
     if (strcmp(state, STATES[TABLE_SKIPPED]) == 0) {
         position_mark(table, TABLE_SKIPPED, reason);
         table->failed_hash = client_json_uint(row, "failed_hash");
@@ -234,6 +259,8 @@ static bool read_row(void *data, const struct json_value *row)
     if (mirror_table_follows(table)) {
         table->earlier = definition_parse(client_json_str(row, "earlier", ""));
         table->altered_lsn = client_json_uint(row, "altered_lsn");
+        if (is_delayed || table->staging != NULL) /* release 0.3 does not clear this column */
+            table->delayed_lsn = client_json_uint(row, "delayed_lsn");
     }
     return true;
 }
@@ -350,6 +377,12 @@ static void print_database(const struct mirror *m, struct buf *out)
     buf_close(&settings);
 }
 
+static const char *state_name(const struct mirror_table *table)
+{
+    return table->state == TABLE_ALTERING && mirror_table_is_delayed(table) ? DELAYED
+                                                                            : STATES[table->state];
+}
+
 static int print_rows(void *data, struct buf *out, uint64_t *rows)
 {
     struct mirror *m = data;
@@ -371,7 +404,7 @@ static int print_rows(void *data, struct buf *out, uint64_t *rows)
         if (table->is_unsaved) {
             json_member_uint(&writer, "__DORIS_DELETE_SIGN__", table->state == TABLE_REMOVED);
             json_member_str(&writer, "name", table->name);
-            json_member_str(&writer, "state", STATES[table->state]);
+            json_member_str(&writer, "state", state_name(table));
             json_member_str(&writer, "reason",
                             table->state == TABLE_CURRENT ? table->note : table->reason);
             json_member_uint(&writer, "table_id", original.id);
@@ -381,6 +414,7 @@ static int print_rows(void *data, struct buf *out, uint64_t *rows)
             json_member_uint(&writer, "altered_lsn", table->altered_lsn);
             json_member_uint(&writer, "failed_hash", table->failed_hash);
             json_member_uint(&writer, "retry_us", table->retry_us);
+            json_member_uint(&writer, "delayed_lsn", table->delayed_lsn);
         }
         json_writer_object_end(&writer);
         buf_append_u8(out, '\n');

@@ -23,14 +23,15 @@ static bool owns_name(const struct mirror_table *table)
     return table->state != TABLE_SKIPPED || mirror_table_has_original(table);
 }
 
-/* Handles an error of DROP TABLE or RENAME. After a lasting refusal the table stops under its old name,
- * and the next look at the catalog repeats the statement. */
+/* Handles an error of DROP TABLE or RENAME. A refused statement is repeated while the table goes on
+ * following. After a lasting refusal the table stops under its old name, and the next look at the
+ * catalog repeats the statement. */
 static int fail_to_leave(struct mirror *m, struct mirror_table *table, int err)
 {
     const bool has_stopped = err == TG_REFUSED && table->state == TABLE_SKIPPED;
 
     if (!has_stopped && (err = stop_classify(m, table, STEP_STATEMENT, err)) != TG_DATA_QUALITY)
-        return err;
+        return err == TG_BUSY ? 0 : err;
     table->is_leaving = false;
     table->altered_lsn = 0;
     stop_skip(m, table, m->msg.text);
@@ -89,7 +90,7 @@ static bool awaits_name(const struct mirror *m, const struct mirror_table *table
 /* Whether the table can be renamed or dropped now. */
 static bool may_leave(const struct mirror *m, const struct mirror_table *table)
 {
-    if (!table->is_leaving)
+    if (!table->is_leaving || mirror_table_awaits_repeat(table))
         return false;
     const bool skips_backlog = !mirror_table_needs_backlog(table) && !position_has_followers(m);
     return (m->lsn >= table->altered_lsn || table->state == TABLE_SKIPPED || skips_backlog) &&
@@ -131,6 +132,7 @@ static int follow_name(struct mirror *m, struct mirror_table *table, const char 
         err = target_sql(&m->target, "ALTER TABLE", table->name, "RENAME TO", name);
     if (err != 0)
         return fail_to_leave(m, table, err);
+    stop_classify(m, table, STEP_STATEMENT, 0);
     snprintf(table->name, sizeof table->name, "%s", name);
     table->is_leaving = false;
     table->is_unsaved = true;

@@ -262,7 +262,8 @@ int staging_recover(struct mirror *m)
     FOR_EACH_TABLE (table, m) {
         if (err == 0 && table->state == TABLE_COPYING && !m->has_copy_columns)
             err = recover_old_copy(m, table);
-        if (err != 0 || table->staging == NULL || !copy_state_is_exact(table, m->lsn))
+        if (err != 0 || table->staging == NULL || mirror_table_is_delayed(table) ||
+            !copy_state_is_exact(table, m->lsn))
             continue;
         if (target_find(&m->target, table->name).id == table->id)
             err = end_copy(m, table, table->id, table->version);

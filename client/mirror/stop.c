@@ -8,7 +8,7 @@
 #include "common/base/clock.h"
 #include "common/base/log.h"
 
-enum { LASTING_REFUSALS = 8, LASTING_MS = 30000 };
+enum { LASTING_REFUSALS = 8, LASTING_MS = 30000, REPEAT_MS = 3000 };
 /* The pause after a lasting refusal grows with the table, so that copies that fail again stay rare. */
 enum { PAUSE_US = 600 * 1000000, PAUSE_BYTES_PER_US = 10 };
 
@@ -139,8 +139,27 @@ static struct stop_refusal *find_refusal(struct stop_refusal slots[MIRROR_TABLES
     return oldest;
 }
 
+static uint64_t lasting_ms(void)
+{
+    const char *text = getenv("TIDEGATE_TEST_MIRROR_LASTING_MS");
+
+    return text != NULL ? strtoull(text, NULL, 10) : LASTING_MS;
+}
+
+/* Lets the other tables go on until the refused step is repeated. */
+static int postpone(const struct mirror *m, struct mirror_table *table)
+{
+    if (table->repeat_ms == 0)
+        log_warn("mirror", "table %s is delayed: %s", table->name, m->msg.text);
+    table->repeat_ms = mirror_now_ms() + REPEAT_MS;
+    return TG_BUSY;
+}
+
 /* Neither side says whether a refusal will last. One counts as lasting if it recurs for some time,
- * although all participants are alive and the position table accepts commits in between. */
+ * although all participants are alive and the position table accepts commits in between.
+ *
+ * A statement that has failed with its leader may have taken effect, which only a new attempt finds out.
+ * So its first refusal ends the attempt. A load has no effect without the commit. */
 int stop_classify(struct mirror *m, struct mirror_table *table, enum stop_step step, int err)
 {
     struct stop_refusal *refusal = find_refusal(m->refusals->slots[step], table->oid);
@@ -148,13 +167,20 @@ int stop_classify(struct mirror *m, struct mirror_table *table, enum stop_step s
 
     if (err == 0 && refusal->oid == table->oid)
         *refusal = (struct stop_refusal){0};
+    if (err == 0 && step == STEP_STATEMENT)
+        table->repeat_ms = 0;
     if (err != TG_REFUSED || m->msg.cause == CAUSE_NO_PRIVILEGE) /* on the whole database */
         return err;
-    if (refusal->oid != table->oid || !target_is_ready(&m->target))
+    const bool is_ready = target_is_ready(&m->target);
+    if (refusal->oid != table->oid || !is_ready)
         *refusal = (struct stop_refusal){.oid = table->oid, .first_ms = now_ms};
-    if (++refusal->count < LASTING_REFUSALS || now_ms - refusal->first_ms < LASTING_MS)
-        return TG_UNREACHABLE;
+    refusal->count++;
+    const bool may_postpone =
+        is_ready && (step == STEP_LOAD || (step == STEP_STATEMENT && refusal->count > 1));
+    if (refusal->count < LASTING_REFUSALS || now_ms - refusal->first_ms < lasting_ms())
+        return may_postpone ? postpone(m, table) : TG_UNREACHABLE;
     *refusal = (struct stop_refusal){0};
+    table->repeat_ms = 0;
     table->retry_us = clock_wall_us(clock_system()) + PAUSE_US + table->bytes / PAUSE_BYTES_PER_US;
     return TG_DATA_QUALITY;
 }

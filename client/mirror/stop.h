@@ -30,8 +30,10 @@ bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *l
 /* Skips the table for an obstacle. Logs the reason if it is new to this attempt, and then returns true. */
 bool stop_skip(const struct mirror *m, struct mirror_table *table, const char *reason);
 /* Takes the result of a step for one table, and returns the result to act on.
- * TG_REFUSED becomes TG_DATA_QUALITY if the refusal has lasted, and else TG_UNREACHABLE.
- * The former also sets table->retry_us, which position_stop() keeps. */
+ * TG_REFUSED becomes one of these:
+ *   TG_UNREACHABLE   the cause may be an outage, or the step is a copy, which has its own pauses
+ *   TG_BUSY          the other tables go on, and the step is repeated at table->repeat_ms
+ *   TG_DATA_QUALITY  the refusal has lasted; sets table->retry_us, which position_stop() keeps */
 int stop_classify(struct mirror *m, struct mirror_table *table, enum stop_step step, int err);
 /* Forgets the failures that were refusals, once their pause is over. Returns whether there were any. */
 bool stop_retry_refused(struct mirror *m);

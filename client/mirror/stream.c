@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Receives a batch of whole source transactions, and commits it as one transaction. */
+/* Receives a batch of whole source transactions, and commits it as one transaction.
+ *
+ * If Tidegate refuses the load of one table, as it does while that table's compaction lags, the batch is
+ * committed without the table, which is then delayed. The table is not current, and keeps collecting its
+ * changes, which a later batch loads all at once. Its own position, delayed_lsn, is saved, and the slot
+ * does not pass that. So a new stream reads those changes again, and a crash causes no copy.
+ * stop_classify() limits how long a table is delayed. */
 #include <inttypes.h>
 #include <sys/param.h>
 
@@ -26,17 +32,23 @@ struct batch {
     struct source_commit last;
     uint64_t apply_ms; /* that the previous batch took */
     size_t bytes;      /* in memory */
-    bool in_transaction, has_changes, has_commit;
+    bool in_transaction, has_changes, has_commit, has_spilled;
+    bool is_replay;     /* of commits before the position, which only delayed tables lack */
     uint32_t xid;       /* of the present transaction */
     uint32_t announced; /* the table of the previous message, if that was a RELATION */
     bool is_identified; /* as a partition of the table that was announced before it */
 };
 
-static struct mirror_table *find_following(const struct mirror *m, uint32_t oid)
+/* Returns the table if it needs the changes of the present transaction. */
+static struct mirror_table *find_following(const struct mirror *m, const struct batch *batch,
+                                           uint32_t oid)
 {
     struct mirror_table *table = position_find(m, oid);
 
-    return table != NULL && mirror_table_follows(table) ? table : NULL;
+    if (table == NULL || !mirror_table_follows(table))
+        return NULL;
+    const bool is_missed = mirror_table_is_delayed(table) && batch->last.lsn >= table->delayed_lsn;
+    return !batch->is_replay || is_missed ? table : NULL;
 }
 
 /* Tells the column rules of a partition that the present change belongs to. The catalog does not show
@@ -54,8 +66,8 @@ static int notice_partition(struct mirror *m, uint32_t announced)
 
 static int add_change(struct mirror *m, struct batch *batch, struct slice bytes)
 {
-    struct mirror_table *table = find_following(m, m->message.table);
-    struct mirror_table *announced = find_following(m, batch->announced);
+    struct mirror_table *table = find_following(m, batch, m->message.table);
+    struct mirror_table *announced = find_following(m, batch, batch->announced);
     /* The first change of a partition follows a RELATION for the table and one for the partition. */
     const bool starts_partition = batch->announced != 0 && batch->announced != m->message.table;
     int err = starts_partition ? notice_partition(m, batch->announced) : 0;
@@ -88,6 +100,7 @@ static int add_change(struct mirror *m, struct batch *batch, struct slice bytes)
     if ((batch->bytes += bytes.len) < MEMORY_BYTES)
         return 0;
     batch->bytes = 0;
+    batch->has_spilled = true;
     for (table = m->tables; err == 0 && table != NULL; table = table->hh.next)
         err = spool_spill(&table->changes.spool, &m->spill, &m->msg);
     return err;
@@ -123,7 +136,7 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
         m->lag_ms = (MAX(message->sent_us, message->commit_us) - message->commit_us) / 1000;
         break;
     case PG_RELATION:
-        table = find_following(m, batch->announced);
+        table = find_following(m, batch, batch->announced);
         batch->is_identified =
             table != NULL && definition_is_identified(table->definition, message);
         /* The server does not repeat the message when a table begins to follow. */
@@ -141,7 +154,7 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
         while (cursor_left(&oids) > 0) {
             const uint32_t oid = cursor_u32be(&oids);
 
-            if ((table = find_following(m, oid)) != NULL) {
+            if ((table = find_following(m, batch, oid)) != NULL) {
                 position_clear_changes(table);
                 batch->has_changes = table->changes.is_truncated = true;
             }
@@ -182,6 +195,11 @@ static uint64_t batch_ms(const struct mirror *m, const struct batch *batch)
     return m->lag_ms < BACKLOG_MS ? BATCH_MS : MIN(MAX(2 * batch->apply_ms, BATCH_MS), BACKLOG_MS);
 }
 
+static int confirm_position(struct mirror *m)
+{
+    return source_confirm(&m->stream, position_oldest_lsn(m));
+}
+
 static int receive_batch(struct mirror *m, struct batch *batch)
 {
     const uint64_t started_ms = mirror_now_ms();
@@ -198,20 +216,33 @@ static int receive_batch(struct mirror *m, struct batch *batch)
         if (batch->in_transaction)
             continue;
         const uint64_t ms = mirror_now_ms();
-        if (batch->lsn >= batch->goal || m->spill != NULL || ms - started_ms >= batch_ms(m, batch))
+        if (batch->lsn >= batch->goal || batch->has_spilled ||
+            ms - started_ms >= batch_ms(m, batch))
             return 0;
         if (ms - asked_ms >= BATCH_MS / 4 && batch->goal != UINT64_MAX) {
             asked_ms = ms;
-            if ((err = source_confirm(&m->stream, m->lsn)) != 0)
+            if ((err = confirm_position(m)) != 0)
                 return err;
         }
     }
     return tg_fail(&m->msg, TG_CANCELED, "interrupted");
 }
 
-static bool has_changes(const struct mirror_table *table)
+/* Whether the batch has a load for the table. */
+static bool has_load(const struct mirror_table *table)
 {
-    return table->changes.has_rows || table->changes.is_truncated;
+    const struct table_changes *changes = &table->changes;
+
+    return (changes->has_rows || changes->is_truncated) && !changes->are_postponed;
+}
+
+/* Takes a table whose load was refused out of the batch, and keeps its changes. */
+static void delay_table(struct mirror *m, struct mirror_table *table)
+{
+    if (!mirror_table_is_delayed(table))
+        table->delayed_lsn = m->lsn;
+    table->changes.are_postponed = true;
+    position_mark(table, TABLE_ALTERING, m->msg.text);
 }
 
 /* Returns TG_STALE after it has taken a table out of the batch. */
@@ -223,23 +254,45 @@ static int load_batch(struct mirror *m)
         int err;
 
         loads += table->changes.is_truncated && table->changes.has_unchanged; /* it needs two */
-        if (has_changes(table) && ++loads > MIRROR_TABLES_MAX)
+        if (has_load(table) && ++loads > MIRROR_TABLES_MAX)
             position_mark(table, TABLE_COPYING,
                           "too many tables were truncated and updated at once");
-        if (!has_changes(table) ||
+        if (!has_load(table) ||
             ((err = position_begin(m)) == 0 &&
              (err = stop_classify(m, table, STEP_LOAD, changes_load(m, table))) == 0))
             continue;
         target_abort(&m->target, NULL);
-        if (err != TG_STALE && err != TG_DATA_QUALITY)
+        if (err != TG_STALE && err != TG_DATA_QUALITY && err != TG_BUSY)
             return err;
-        if (err == TG_STALE || table->is_leaving) /* it may be gone */
+        if (err == TG_BUSY)
+            delay_table(m, table);
+        else if (err == TG_STALE || table->is_leaving) /* it may be gone */
             position_mark(table, TABLE_COPYING, m->msg.text);
         else
             position_stop(table, m->msg.text);
         return TG_STALE;
     }
     return 0;
+}
+
+/* Records that the table has its changes before `lsn`. Returns whether that needs a commit. */
+static bool note_loaded(struct mirror *m, struct mirror_table *table, uint64_t lsn)
+{
+    table->version += has_load(table);
+    table->invalid_count += table->changes.invalid_count;
+    position_clear_changes(table);
+    if (mirror_table_is_delayed(table)) {
+        log_info("mirror", "table %s is no longer delayed", table->name);
+        table->delayed_lsn = table->repeat_ms = 0;
+        table->is_unsaved = true;
+    }
+    if (table->is_leaving)
+        return lsn >= table->altered_lsn || table->is_unsaved;
+    if (partitions_are_leaving(table))
+        return partitions_are_due(m, table, lsn) || table->is_unsaved;
+    if (mirror_table_is_altering(table) && lsn >= table->altered_lsn)
+        position_mark(table, TABLE_CURRENT, "");
+    return table->is_unsaved;
 }
 
 /* An idle position is saved before it is confirmed too, so a slot that is ahead always means a gap. */
@@ -249,25 +302,19 @@ static int apply_batch(struct mirror *m, const struct batch *batch)
                   (batch->lsn > m->lsn && mirror_now_ms() - m->saved_ms >= IDLE_SAVE_MS);
     int err;
 
-    FOR_EACH_TABLE (table, m)
+    FOR_EACH_TABLE (table, m) {
         partitions_check_changes(table);
+        table->changes.are_postponed =
+            mirror_table_is_delayed(table) && mirror_now_ms() < table->repeat_ms;
+    }
     do
         err = load_batch(m);
     while (err == TG_STALE);
     if (err != 0)
         return err;
-    FOR_EACH_TABLE (table, m) {
-        table->version += has_changes(table);
-        table->invalid_count += table->changes.invalid_count;
-        position_clear_changes(table);
-        if (table->is_leaving)
-            is_due |= batch->lsn >= table->altered_lsn;
-        else if (partitions_are_leaving(table))
-            is_due |= partitions_are_due(m, table, batch->lsn);
-        else if (mirror_table_is_altering(table) && batch->lsn >= table->altered_lsn)
-            position_mark(table, TABLE_CURRENT, "");
-        is_due |= table->is_unsaved;
-    }
+    FOR_EACH_TABLE (table, m)
+        is_due |=
+            table->changes.are_postponed ? table->is_unsaved : note_loaded(m, table, batch->lsn);
     if (!batch->has_commit && m->lag_ms > 0 && batch->lsn >= m->source_lsn) {
         m->lag_ms = 0;
         is_due = true;
@@ -277,7 +324,7 @@ static int apply_batch(struct mirror *m, const struct batch *batch)
         m->last = batch->last;
         err = position_commit(m);
     }
-    return err != 0 ? err : source_confirm(&m->stream, m->lsn);
+    return err != 0 ? err : confirm_position(m);
 }
 
 /* A slot that is ahead skips changes without an error. It is checked once nobody else can move it. */
@@ -327,18 +374,69 @@ static int check_history(struct mirror *m, uint64_t confirmed)
                     : tg_fail(&m->msg, TG_CONFLICT, "the source was restored to an earlier state");
 }
 
+/* Replaces the open stream by one that starts at `from`. */
+static int restart_replication(struct mirror *m, uint64_t from, uint64_t *confirmed)
+{
+    source_close(&m->stream);
+    return start_replication(m, from, confirmed);
+}
+
+/* Collects the changes that the delayed tables lack up to the position. */
+static int replay_delayed(struct mirror *m)
+{
+    struct batch batch = {
+        .end = m->lsn, .goal = m->lsn, .lsn = position_oldest_lsn(m), .is_replay = true};
+    uint64_t confirmed = 0;
+    int err = restart_replication(m, batch.lsn, &confirmed);
+
+    FOR_EACH_TABLE (table, m) {
+        position_clear_changes(table);
+        if (mirror_table_is_delayed(table) && confirmed > table->delayed_lsn)
+            position_mark(table, TABLE_COPYING, "the slot has passed the changes that it lacks");
+    }
+    while (err == 0 && batch.lsn < batch.end) {
+        batch.has_spilled = false;
+        err = receive_batch(m, &batch);
+    }
+    return err;
+}
+
 static int open_stream(struct mirror *m)
 {
     uint64_t confirmed = 0;
     int err = start_replication(m, m->last.lsn, &confirmed);
+    const bool needs_check = MAX(confirmed, m->last.lsn) < m->lsn;
+    const bool needs_replay = position_oldest_lsn(m) < m->lsn;
 
+    if (err == 0 && needs_check)
+        err = check_history(m, confirmed);
+    if (err == 0 && needs_replay)
+        err = replay_delayed(m);
+    if (err == 0 && (needs_check || needs_replay))
+        err = restart_replication(m, m->lsn, &confirmed);
     m->received = (struct stream_progress){.first_lsn = m->lsn, .lsn = m->lsn, .last = m->last};
-    if (err == 0 && MAX(confirmed, m->last.lsn) < m->lsn &&
-        (err = check_history(m, confirmed)) == 0) {
-        source_close(&m->stream);
-        err = start_replication(m, m->lsn, &confirmed);
-    }
-    return err != 0 ? err : source_confirm(&m->stream, m->lsn);
+    return err != 0 ? err : confirm_position(m);
+}
+
+/* The memory that the delayed tables' changes take between two batches. */
+static size_t count_kept_bytes(const struct mirror *m)
+{
+    size_t bytes = 0;
+
+    FOR_EACH_TABLE (table, m)
+        bytes += table->changes.spool.tail.len;
+    return bytes;
+}
+
+/* Closes the spill file, unless it has changes of a delayed table. */
+static void release_spill(struct mirror *m)
+{
+    FOR_EACH_TABLE (table, m)
+        if (table->changes.spool.extents.len > 0)
+            return;
+    if (m->spill != NULL)
+        fclose(m->spill);
+    m->spill = NULL;
 }
 
 int stream_step(struct mirror *m, uint64_t end)
@@ -349,7 +447,8 @@ int stream_step(struct mirror *m, uint64_t end)
                           .goal = end == UINT64_MAX && m->turn.has_work ? m->turn.lsn : end,
                           .lsn = m->received.lsn,
                           .last = m->received.last,
-                          .apply_ms = m->received.apply_ms};
+                          .apply_ms = m->received.apply_ms,
+                          .bytes = count_kept_bytes(m)};
 
     if (err != 0)
         return err;
@@ -364,9 +463,7 @@ int stream_step(struct mirror *m, uint64_t end)
     m->received.apply_ms = mirror_now_ms() - received_ms;
     while (err == 0 && reconcile_is_due(m))
         err = reconcile_tables(m);
-    if (m->spill != NULL)
-        fclose(m->spill);
-    m->spill = NULL;
+    release_spill(m);
     m->has_progressed |=
         err == 0 && !has_snapshot && (batch.has_changes || batch.lsn >= m->source_lsn);
     if (err == 0 && (m->reported_ms == 0 || mirror_now_ms() - m->reported_ms >= REPORT_MS)) {

@@ -84,9 +84,9 @@ static int compare(struct mirror *m, const struct mirror_table *table, bool *is_
     return 0;
 }
 
-/* Follows the stream until the rows of removed partitions are deleted. Their tables become current only
- * at a later position, which the snapshot must have. */
-static int finish_deletions(struct mirror *m)
+/* Follows the stream until refused steps are repeated, and the rows of removed partitions are deleted.
+ * Their tables become current only at a later position, which the snapshot must have. */
+static int finish_pending_steps(struct mirror *m)
 {
     for (;;) {
         uint64_t end = m->lsn;
@@ -94,9 +94,9 @@ static int finish_deletions(struct mirror *m)
         FOR_EACH_TABLE (table, m)
             if (partitions_are_leaving(table) && table->altered_lsn > end)
                 end = table->altered_lsn;
-        if (end == m->lsn)
+        if (end == m->lsn && !position_has_repeats(m))
             return 0;
-        const int err = stream_follow(m, end);
+        const int err = end > m->lsn ? stream_follow(m, end) : stream_step(m, UINT64_MAX);
         if (err != 0)
             return err;
     }
@@ -105,10 +105,12 @@ static int finish_deletions(struct mirror *m)
 int verify_tables(struct mirror *m)
 {
     unsigned failed = 0;
-    int err = finish_deletions(m);
+    int err = finish_pending_steps(m);
 
     if (err == 0)
         err = copy_open_snapshot(m);
+    if (err == 0 && position_has_repeats(m))
+        return tg_fail(&m->msg, TG_UNREACHABLE, "a table has not reached the snapshot's position");
     /* The versions are known, so a running mirror can continue. */
     if (err == 0)
         err = source_query(&m->catalog, "SELECT pg_advisory_unlock_all()");

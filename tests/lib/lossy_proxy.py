@@ -19,6 +19,8 @@ import tide
 
 REQUEST_LINE = re.compile(rb"(GET|PUT|POST|DELETE) /\S* HTTP/1\.1\r\n")
 POLL_S = 0.05
+REFUSAL = b"""HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close\r\n\r
+{"Status": "Fail", "Message": "the proxy refuses it"}"""
 
 
 class LossyProxy(socketserver.ThreadingTCPServer):
@@ -31,6 +33,7 @@ class LossyProxy(socketserver.ThreadingTCPServer):
         self.address = f"127.0.0.1:{self.server_address[1]}"
         self.faults = []  # (text, bytes of the request to pass, edit of the response)
         self.requests = []  # their headers
+        self.refused_text = None  # see refuse()
         self.delay_s = 0  # of each request
         self.received = []  # the sizes of the pieces of all responses
         self.is_down = False  # closes each connection at its next request
@@ -59,6 +62,16 @@ class LossyProxy(socketserver.ThreadingTCPServer):
             yield lambda: tide.wait_until(f"a response has {text}", lambda: self.is_holding)
         finally:
             self.held_text = None
+
+    @contextlib.contextmanager
+    def refuse(self, text):
+        """Within the block, each request that contains `text` gets the response of a failed load, and
+        does not reach the server."""
+        self.refused_text = text
+        try:
+            yield
+        finally:
+            self.refused_text = None
 
     def lose_request(self, text, after=0):
         """Passes on about `after` bytes of the request."""
@@ -109,6 +122,12 @@ class Relay(socketserver.BaseRequestHandler):
                 time.sleep(POLL_S)
         self.last_piece = piece
 
+    def refuse(self, client):
+        client.sendall(REFUSAL)
+        client.shutdown(socket.SHUT_WR)
+        while client.recv(1 << 20):  # closing with unread bytes would reset the connection
+            pass
+
     def relay(self, client, server):
         allowed = edit = None
         while not self.is_cut():
@@ -131,6 +150,8 @@ class Relay(socketserver.BaseRequestHandler):
                 continue
             if REQUEST_LINE.match(data):
                 allowed, edit = self.server.take_fault(data.partition(b"\r\n\r\n")[0])
+            if (text := self.server.refused_text) and text in data:
+                return self.refuse(client)
             if allowed is not None and (allowed := allowed - len(data)) < 0:
                 return
             server.sendall(data)

@@ -1,0 +1,163 @@
+# SPDX-License-Identifier: Apache-2.0
+"""While Tidegate refuses a load or a statement for one table, the other tables follow."""
+
+import contextlib
+
+import pytest
+
+import tide
+from lossy_proxy import LossyProxy
+from mirrored import Mirrored
+
+pytestmark = pytest.mark.long
+
+# `log` has no key, so it would keep a change that is applied twice.
+TABLES = """CREATE TABLE good (k serial PRIMARY KEY);
+    CREATE TABLE log (k int, v text); ALTER TABLE log REPLICA IDENTITY FULL;
+    CREATE TABLE bad (k int PRIMARY KEY, v text) PARTITION BY RANGE (k);
+    CREATE TABLE old PARTITION OF bad FOR VALUES FROM (0) TO (10);
+    CREATE TABLE new PARTITION OF bad FOR VALUES FROM (10) TO (100000);
+    INSERT INTO bad VALUES (1), (10)"""
+LOADS_OF_BAD = b"/bad/_stream_load"
+
+
+@pytest.fixture
+def proxy(node):
+    with contextlib.closing(LossyProxy(node.coordinators[0].http)) as proxy:
+        yield proxy
+
+
+@pytest.fixture
+def m(postgres, node, proxy, monkeypatch):
+    """A running mirror, which reaches Tidegate through the proxy. No refusal stops a table."""
+    monkeypatch.setenv("TIDEGATE_TEST_MIRROR_LASTING_MS", "3600000")
+    with contextlib.closing(Mirrored(postgres, node)) as m:
+        m.source(TABLES)
+        m.start(addresses=proxy.address)
+        m.wait_equal()
+        yield m
+
+
+def write_beside(m, statement=""):
+    """Commits the statement together with a row of `good`, and waits for that row."""
+    [(key,)] = m.source(f"INSERT INTO good DEFAULT VALUES RETURNING k; {statement}")
+    tide.wait_until("the row arrives", lambda: [key] in m.target("SELECT k FROM good"))
+
+
+def restart(m, proxy):
+    m.children[-1].kill()
+    m.children[-1].wait()
+    m.start(addresses=proxy.address)
+
+
+def assert_recovers_without_a_copy(m):
+    m.wait_equal()
+    assert m.log().count("copied table") == 3 and "not mirrored" not in m.log()
+
+
+def test_delayed_table_keeps_its_changes(m, proxy):
+    with proxy.refuse(LOADS_OF_BAD):
+        write_beside(m, "INSERT INTO bad VALUES (11)")
+        assert m.states()["bad"] == "delayed" and m.states()["good"] == "current"
+        assert m.reported("tables_incomplete") == {"bad"}
+        # More than a batch keeps in memory.
+        rows = "SELECT k, repeat('x', 100000) FROM generate_series(100, 450) k"
+        write_beside(m, f"INSERT INTO bad {rows}")
+        write_beside(m, "UPDATE bad SET k = 12 WHERE k = 100; ALTER TABLE bad ADD n int DEFAULT 7")
+        write_beside(m, "DELETE FROM bad WHERE k > 101; DROP TABLE old")
+        write_beside(m, "ALTER TABLE bad RENAME TO better")
+        assert m.target("SELECT k FROM bad ORDER BY k") == [[1], [10]]
+    assert_recovers_without_a_copy(m)
+
+
+def test_delayed_tables_outlast_a_kill_and_an_outage(m, proxy):
+    """The tables are delayed from different positions."""
+    with proxy.refuse(LOADS_OF_BAD):
+        write_beside(m, "INSERT INTO bad VALUES (11); INSERT INTO log VALUES (1)")
+        assert m.states()["bad"] == "delayed"
+        restart(m, proxy)
+        write_beside(m, "INSERT INTO bad VALUES (12); INSERT INTO log VALUES (2)")
+        proxy.refused_text = b'"v":'  # a column of these two tables
+        write_beside(m, "INSERT INTO log VALUES (3)")
+        assert m.states()["bad"] == m.states()["log"] == "delayed"
+        proxy.refused_text = b"/_stream_load"
+        m.source("INSERT INTO good DEFAULT VALUES; DELETE FROM bad WHERE k = 11")
+        tide.wait_until("it has failed often", lambda: m.log().count("starting again") >= 3)
+    assert_recovers_without_a_copy(m)
+
+
+@pytest.mark.parametrize("flag", ["--once", "--verify"])
+def test_brief_mirror_waits_for_a_delayed_table(m, proxy, flag):
+    m.children[0].kill()
+    m.source("INSERT INTO bad VALUES (11)")
+    with proxy.refuse(LOADS_OF_BAD):
+        child = m.start(flag, addresses=proxy.address)
+        tide.wait_until("it is delayed", lambda: m.states()["bad"] == "delayed")
+        write_beside(m)
+    assert child.wait() == 0 and m.stored() == m.expected()
+
+
+def test_delayed_table_is_copied_if_the_slot_has_lost_its_changes(m, proxy):
+    with proxy.refuse(LOADS_OF_BAD):
+        write_beside(m, "INSERT INTO bad VALUES (11)")
+        m.children[0].kill()
+        idle = f"SELECT 1 FROM pg_replication_slots WHERE slot_name = '{m.slot}' AND NOT active"
+        tide.wait_until("the slot is free", lambda: m.source(idle))
+    [[lsn]] = m.target("SELECT lsn FROM _mirror WHERE oid = 0")
+    m.source(f"SELECT pg_replication_slot_advance('{m.slot}', '{lsn}')")
+    assert m.sync() == {"bad"}
+
+
+def test_copy_continues_after_its_changes_were_refused(m, proxy, monkeypatch):
+    monkeypatch.setenv("TIDEGATE_TEST_MIRROR_RANGE_ROWS", "1")
+    m.children[0].kill()
+    m.source(
+        "CREATE TABLE big (k int PRIMARY KEY, v text); INSERT INTO big VALUES (generate_series(1, 40))"
+    )
+    m.start(addresses=proxy.address)
+    progress = "SELECT 1 FROM _mirror WHERE name = 'big' AND get_json_int(copy, '$.rows') > 0"
+    tide.wait_until("a range is read", lambda: m.target(progress))
+    [staging] = m.staging_tables()
+    with proxy.refuse(f"/{staging}/_stream_load".encode()):
+        write_beside(m, "UPDATE big SET v = 'new' WHERE k = 1")
+        restart(m, proxy)
+        write_beside(m)
+        assert m.states()["big"] == "copying" and m.staging_tables() == {staging}
+    m.wait_equal()
+    assert "needs a new copy" not in m.log()
+
+
+@pytest.mark.parametrize(
+    "change, refused",
+    [
+        ("ALTER TABLE bad RENAME TO better", b"RENAME TO"),
+        ("DROP TABLE bad", b"DROP TABLE IF EXISTS `bad`"),
+        ("DROP TABLE old", b"DELETE FROM"),
+    ],
+    ids=["rename", "drop", "delete"],
+)
+def test_refused_statement(m, proxy, change, refused):
+    with proxy.refuse(refused):
+        m.source(change)
+        tide.wait_until("it is refused", lambda: "the proxy refuses it" in m.log())
+        write_beside(m)
+        write_beside(m)
+        assert m.states()["bad"] == "altering" and m.log().count("starting again") == 1
+    assert_recovers_without_a_copy(m)
+
+
+@pytest.mark.slow
+def test_lasting_refusal_stops_the_table_and_frees_the_slot(m, proxy, monkeypatch):
+    monkeypatch.delenv("TIDEGATE_TEST_MIRROR_LASTING_MS")
+    restart(m, proxy)
+    with proxy.refuse(LOADS_OF_BAD):
+        write_beside(m, "INSERT INTO bad VALUES (11)")
+        [(lsn,)] = m.source("SELECT pg_current_wal_lsn()")
+        tide.wait_until("it stops", lambda: m.states()["bad"] == "skipped", seconds=180)
+        write_beside(m)
+        passed = f"slot_name = '{m.slot}' AND confirmed_flush_lsn > '{lsn}'"
+        tide.wait_until(
+            "the slot advances",
+            lambda: m.source(f"SELECT 1 FROM pg_replication_slots WHERE {passed}"),
+        )
+    assert m.sync("--retry", "bad") == {"bad"}
