@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/clock.h"
+#include "common/base/random.h"
 
 enum { TIMEOUT_MS = 45000, KEEPALIVES_PER_TIMEOUT = 10 };
 
@@ -28,12 +29,23 @@ struct session {
 
 static pthread_mutex_t list_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct session *sessions;
+static int socket_key; /* under list_lock; 0 until it is needed */
 
 unsigned session_timeout_ms(void)
 {
     const char *text = getenv("TIDEGATE_TEST_SOURCE_TIMEOUT_MS");
 
     return text != NULL ? (unsigned)strtoul(text, NULL, 10) : TIMEOUT_MS;
+}
+
+int session_socket_key(void)
+{
+    pthread_mutex_lock(&list_lock);
+    if (socket_key == 0)
+        socket_key = 1 + (int)random_below(random_system(), INT32_MAX);
+    const int key = socket_key;
+    pthread_mutex_unlock(&list_lock);
+    return key;
 }
 
 struct session *session_open(PGconn *conn)

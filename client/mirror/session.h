@@ -18,6 +18,11 @@
 /* 45 seconds, unless a test has set TIDEGATE_TEST_SOURCE_TIMEOUT_MS. */
 unsigned session_timeout_ms(void);
 
+/* The first key of the advisory lock that this process's sessions on a Unix socket share. */
+#define SQL_SOCKET_LOCK "hashtext('tidegate.socket')"
+/* The second key, which is random, positive, and the same for the life of the process. */
+int session_socket_key(void);
+
 /* Lists a connection, and borrows it until session_close(). */
 struct session *session_open(PGconn *conn);
 void session_close(struct session *session); /* accepts NULL */

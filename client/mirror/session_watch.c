@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A session is ended by the server, with pg_terminate_backend(). Canceling its statement would not
- * release a transaction's locks, and a closed socket goes unnoticed while the server waits or sorts. */
+ * release a transaction's locks, and a closed socket goes unnoticed while the server waits or sorts.
+ *
+ * A server process that is blocked while it writes to a Unix socket obeys none of PostgreSQL's timeouts,
+ * not even statement_timeout, and keeps its locks. Only pg_terminate_backend() ends it, and a frozen
+ * mirror cannot call that. So the watchdog, a statement that runs within the server, waits for the end of
+ * the watch's session, which idle_session_timeout does end, and then ends the other sessions. */
 #include "client/mirror/session_watch.h"
 
 #include <pthread.h>
@@ -17,18 +22,76 @@ enum { TOLERATED_MS = 1200, CHECK_MS = 250, RECONNECT_MS = 1000, SLEEP_MS = 10 }
 struct session_watch {
     const char *url;
     struct source source;
+    struct source watchdog; /* closed unless `source` uses a Unix socket */
     struct tg_errmsg msg;
     atomic_bool is_closing;
     pthread_t thread;
 };
 
 /* Only the role that has logged in may see and end its sessions, so a default role is given up. */
-static int connect_watch(struct session_watch *watch)
+static int open_source(struct session_watch *watch, struct source *source)
 {
     char *const settings[SETTING_COUNT] = {0};
-    const int err = source_open(&watch->source, watch->url, false, settings, &watch->msg);
+    const int err = source_open(source, watch->url, false, settings, &watch->msg);
 
-    return err != 0 ? err : source_query(&watch->source, "SET ROLE NONE");
+    return err != 0 ? err : source_query(source, "SET ROLE NONE");
+}
+
+/* Starts the watchdog for the session with that id. Each COMMIT releases its snapshot, which would delay
+ * VACUUM and CREATE INDEX CONCURRENTLY. It ends the sessions twice, for the reason at give_way(). */
+static int start_watchdog(struct session_watch *watch, const char *id)
+{
+    struct buf text = BUF_INIT;
+    int err = open_source(watch, &watch->watchdog);
+
+    if (err == 0 && (err = source_query(&watch->watchdog, "DO 'BEGIN END'")) == TG_REFUSED)
+        return tg_wrap(&watch->msg, err,
+                       "on a Unix socket, the mirror needs PL/pgSQL; grant its role USAGE on that "
+                       "language, or connect through TCP, as with the host localhost");
+    buf_printf(
+        &text,
+        "DO $$ DECLARE ids text[]; BEGIN "
+        "WHILE '%s' IN (SELECT " SQL_SESSION_ID " FROM pg_stat_get_activity(NULL)) LOOP "
+        "  PERFORM pg_sleep(%d / 1000.0); COMMIT; "
+        "END LOOP; "
+        "ids := ARRAY(SELECT " SQL_SESSION_ID " FROM pg_stat_get_activity(NULL) "
+        "  JOIN pg_locks USING (pid) WHERE pid <> pg_backend_pid() AND locktype = 'advisory' "
+        "    AND classid = " SQL_SOCKET_LOCK "::oid AND objid = %d); "
+        "FOR i IN 1..2 LOOP "
+        "  COMMIT; PERFORM pg_terminate_backend(pid, %d) FROM pg_stat_get_activity(NULL) "
+        "    WHERE " SQL_SESSION_ID " = ANY (ids); "
+        "END LOOP; END $$",
+        id, CHECK_MS, session_socket_key(), CHECK_MS);
+    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+    if (err == 0)
+        err = source_start_query(&watch->watchdog, buf_cstr(&text));
+    buf_close(&text);
+    return err;
+}
+
+/* Starts the watchdog if the watch needs one and has none, as after an administrator has ended it. */
+static int keep_watchdog(struct session_watch *watch)
+{
+    if (!watch->source.is_unix_socket ||
+        (watch->watchdog.conn != NULL && source_is_busy(&watch->watchdog)))
+        return 0;
+    source_close(&watch->watchdog);
+    const int err = source_query(&watch->source, "SELECT " SQL_SESSION_ID
+                                                 " FROM pg_stat_get_activity(pg_backend_pid())");
+    return err != 0 ? err : start_watchdog(watch, source_text(&watch->source, 0));
+}
+
+static int connect_watch(struct session_watch *watch)
+{
+    const int err = open_source(watch, &watch->source);
+
+    return err != 0 ? err : keep_watchdog(watch);
+}
+
+static void disconnect_watch(struct session_watch *watch)
+{
+    source_close(&watch->source);
+    source_close(&watch->watchdog);
 }
 
 /* The result has the id of each session that blocks another program, and the process that has waited
@@ -93,7 +156,7 @@ static void *run_watch(void *data)
     struct session_watch *watch = data;
 
     for (bool has_failed = false; pause_watch(watch, has_failed ? RECONNECT_MS : CHECK_MS);) {
-        int err = has_failed ? connect_watch(watch) : 0;
+        int err = has_failed ? connect_watch(watch) : keep_watchdog(watch);
 
         if (err == 0 && (err = give_way(&watch->source)) == 0)
             sessions_keep_alive();
@@ -101,7 +164,7 @@ static void *run_watch(void *data)
             log_warn("mirror", "could not give way to waiting statements; trying again: %s",
                      watch->msg.text);
         if ((has_failed = err != 0))
-            source_close(&watch->source);
+            disconnect_watch(watch);
     }
     return NULL;
 }
@@ -114,7 +177,7 @@ int session_watch_open(const char *url, struct session_watch **out, struct tg_er
     const int err = connect_watch(watch);
     if (err != 0) {
         *msg = watch->msg;
-        source_close(&watch->source);
+        disconnect_watch(watch);
         free(watch);
         return err;
     }
@@ -129,6 +192,6 @@ void session_watch_close(struct session_watch *watch)
         return;
     atomic_store(&watch->is_closing, true);
     pthread_join(watch->thread, NULL);
-    source_close(&watch->source);
+    disconnect_watch(watch);
     free(watch);
 }

@@ -3,7 +3,8 @@
  * and keeps the other sessions alive. A wait of up to a second ends nothing.
  *
  * The watch has its own thread and connection. It locks no table, so unlike the identity watch, which
- * it also watches, it never waits for the application. */
+ * it also watches, it never waits for the application. On a Unix socket, it has a second
+ * connection, on which the server ends this process's sessions if the process is frozen. */
 #ifndef TG_CLIENT_MIRROR_SESSION_WATCH_H
 #define TG_CLIENT_MIRROR_SESSION_WATCH_H
 

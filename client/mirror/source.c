@@ -393,6 +393,22 @@ int source_query(struct source *source, const char *format, ...)
     return err;
 }
 
+int source_start_query(struct source *source, const char *text)
+{
+    session_lock(source->session);
+    const int err = PQsendQuery(source->conn, text) ? 0 : fail(source);
+    session_unlock(source->session);
+    return err;
+}
+
+bool source_is_busy(struct source *source)
+{
+    session_lock(source->session);
+    const bool is_busy = PQconsumeInput(source->conn) && PQisBusy(source->conn);
+    session_unlock(source->session);
+    return is_busy;
+}
+
 /* Doubling the quote suffices, since SESSION chooses UTF-8 and standard strings. */
 static void append_quoted(struct buf *out, const char *text, uint8_t quote)
 {
@@ -417,7 +433,8 @@ void source_append_literal(struct buf *out, const char *text)
 }
 
 /* Lists and configures the session. Each timeout covers one way in which the server waits for us;
- * tcp_user_timeout is for a result that nobody reads, and has no equivalent on a Unix socket. */
+ * tcp_user_timeout is for a result that nobody reads. A Unix socket has no equivalent, so such a
+ * session takes a lock by which the watchdog of session_watch.c finds it. */
 static int start_session(struct source *source)
 {
     source->session = session_open(source->conn);
@@ -425,11 +442,14 @@ static int start_session(struct source *source)
         source,
         "%s; SELECT set_config(name, '%u', false) FROM unnest(ARRAY['idle_session_timeout', "
         "  'idle_in_transaction_session_timeout', 'wal_sender_timeout', 'tcp_user_timeout']) name; "
+        "SELECT pg_advisory_lock_shared(" SQL_SOCKET_LOCK ", %d) WHERE inet_client_addr() IS NULL; "
         "SET LOCAL ROLE NONE; "
-        "SELECT " SQL_SESSION_ID " FROM pg_stat_get_activity(pg_backend_pid())",
-        SESSION, session_timeout_ms());
+        "SELECT " SQL_SESSION_ID ", inet_client_addr() IS NULL "
+        "FROM pg_stat_get_activity(pg_backend_pid())",
+        SESSION, session_timeout_ms(), session_socket_key());
 
     session_set_id(source->session, source_text(source, 0));
+    source->is_unix_socket = source_bool(source, 1);
     return err;
 }
 

@@ -122,9 +122,10 @@ extern const char *const source_setting_names[SETTING_COUNT];
 struct source {
     PGconn *conn; /* shared with the thread that sends keepalives; see session.h */
     struct session *session;
-    PGresult *result; /* of the last query */
-    char *data;       /* the last row or message of a COPY */
-    bool is_utf8;     /* the database's encoding */
+    PGresult *result;    /* of the last query */
+    char *data;          /* the last row or message of a COPY */
+    bool is_utf8;        /* the database's encoding */
+    bool is_unix_socket; /* as the server sees the connection */
     struct tg_errmsg *msg;
 };
 
@@ -142,6 +143,10 @@ void source_append_literal(struct buf *out, const char *text);
 int source_set(struct source *source, const char *name, const char *value);
 int source_query(struct source *source, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Starts a statement, and does not wait for its result. No other query may be in progress. */
+int source_start_query(struct source *source, const char *text);
+/* Whether that statement still runs. */
+bool source_is_busy(struct source *source);
 /* A column of the result's first row; "" for NULL or if there is no row. */
 const char *source_text(const struct source *source, int column);
 bool source_bool(const struct source *source, int column);

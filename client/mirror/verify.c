@@ -113,7 +113,8 @@ int verify_tables(struct mirror *m)
         return tg_fail(&m->msg, TG_UNREACHABLE, "a table has not reached the snapshot's position");
     /* The versions are known, so a running mirror can continue. */
     if (err == 0)
-        err = source_query(&m->catalog, "SELECT pg_advisory_unlock_all()");
+        err = source_query(&m->catalog, "SELECT pg_advisory_unlock(" LOCK_RUNNING
+                                        "), pg_advisory_unlock(" LOCK_WANTED ")");
     for (const struct mirror_table *table = m->tables; err == 0 && table != NULL;
          table = table->hh.next) {
         struct definition *d = NULL;

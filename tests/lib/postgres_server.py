@@ -18,7 +18,7 @@ DEPS = Path(os.environ.get("TIDEGATE_DEPS", Path(__file__).parents[2] / "build/d
 PROGRAMS = {15: DEPS / "postgres/15/usr/lib/postgresql/15/bin", 18: DEPS / "postgres/18/bin"}
 SETTINGS = {
     "listen_addresses": "127.0.0.1",
-    "unix_socket_directories": "",
+    "unix_socket_directories": "@tidegate",  # in the abstract namespace, so there is no file
     "wal_level": "logical",
     "max_replication_slots": 40,
     "max_wal_senders": 40,
@@ -75,6 +75,12 @@ class Postgres:
 
     def url(self, db="postgres", user="postgres"):
         return f"postgres://{user}@127.0.0.1:{self.port}/{db}"
+
+    def socket_url(self, db, user):
+        """Like url(), for the Unix socket."""
+        return (
+            f"host={SETTINGS['unix_socket_directories']} port={self.port} dbname={db} user={user}"
+        )
 
     def connect(self, db="postgres", **options):
         return psycopg.connect(self.url(db), autocommit=True, **options)

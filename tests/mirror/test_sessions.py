@@ -108,6 +108,42 @@ def test_sessions_of_a_frozen_mirror_end(m, short_timeout):
     m.wait_equal()
 
 
+def test_copy_of_a_frozen_mirror_ends_on_a_unix_socket(m, short_timeout):
+    m.url = m.postgres.socket_url(m.db, m.db)
+    child = m.start()
+    m.wait_current()
+    # The watchdog does not delay the application, and is replaced if an administrator ends it.
+    migrate(m, "CREATE INDEX CONCURRENTLY ON t (k)")
+    watchdog = f"SELECT pid {SESSIONS} AND query ^@ 'DO $$'"
+    for (pid,) in m.source(watchdog):
+        m.source(f"SELECT pg_terminate_backend({pid})")
+        tide.wait_until("another runs", lambda: set(m.source(watchdog)) - {(pid,)})
+
+    # Gigabytes to send, which are small while they are compressed.
+    m.source(f"""SET ROLE {m.db}_owner; CREATE TABLE big AS SELECT repeat('x', 100000) AS v;
+        INSERT INTO big SELECT v FROM big, generate_series(1, 50000);
+        ALTER TABLE big REPLICA IDENTITY FULL""")
+    blocked = f"SELECT 1 {SESSIONS} AND query ^@ 'COPY' AND wait_event = 'ClientWrite'"
+    tide.wait_until("it copies", lambda: m.source(blocked))
+    child.send_signal(signal.SIGSTOP)
+    tide.wait_until("the copy is blocked", lambda: m.source(blocked))
+    migrate(m, "DROP TABLE big; INSERT INTO t VALUES (1)")
+    tide.wait_until("no session is left", lambda: not m.source(f"SELECT 1 {SESSIONS}"))
+    child.send_signal(signal.SIGCONT)
+    m.wait_equal()
+    m.run("--verify")
+    child.kill()
+    tide.wait_until("the watchdog has ended too", lambda: not m.source(f"SELECT 1 {SESSIONS}"))
+
+
+def test_unix_socket_needs_plpgsql(m):
+    m.source("REVOKE USAGE ON LANGUAGE plpgsql FROM PUBLIC")
+    m.sync()
+    m.url = m.postgres.socket_url(m.db, m.db)
+    assert "or connect through TCP" in m.run("--once", status=1)
+    m.url = m.postgres.url(m.db, m.db)
+
+
 def test_sessions_outlast_a_wait_for_tidegate_but_not_a_shutdown(m, short_timeout):
     with contextlib.closing(LossyProxy(m.cluster.coordinators[0].http)) as proxy:
         m.start(addresses=proxy.address)
