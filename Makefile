@@ -177,7 +177,7 @@ suite-wheel: wheel
 	done
 
 suite-containers: setup-test dist
-	scripts/setup bare image containers
+	scripts/setup bare image containers mirror
 	$(PYTHON) tests/containers/run.py $(ARGS)
 
 docs:

@@ -31,8 +31,8 @@ ZONE = "topology.kubernetes.io/zone"
 MACHINES = {f"machine-{i}": f"zone-{i % 3}" for i in range(6)}
 ENDPOINT_DELAY_S = 1  # until a change of the endpoints reaches the clients
 DNS_DELAY_S = int(os.environ.get("DNS_DELAY_S", 1))  # and the names; CoreDNS caches for up to 30
-CONTROLLERS = """statefulset endpointslice disruption garbagecollector serviceaccount
-    persistentvolume-binder pvc-protection"""
+CONTROLLERS = """statefulset deployment replicaset endpointslice disruption garbagecollector
+    serviceaccount persistentvolume-binder pvc-protection"""
 
 
 def api(method, path, body=None, expect=(200, 201)):
@@ -52,6 +52,11 @@ def helm(*args, status=0):
 def secret(name):
     data = api("GET", f"{CORE}/secrets/{name}")["data"]
     return {key: base64.b64decode(value).decode() for key, value in data.items()}
+
+
+def expand(text, env):
+    """Replaces $(NAME) and $$ in a variable's value or in an argument."""
+    return re.sub(r"\$\$|\$\((\w+)\)", lambda m: env[m[1]] if m[1] else "$", text)
 
 
 def start_control_plane():
@@ -126,12 +131,23 @@ class Pod:
                     value = pod[field.split(".")[0]][field.split(".")[1]]
             elif key := source.get("configMapKeyRef"):
                 value = api("GET", f"{CORE}/configmaps/{key['name']}")["data"][key["key"]]
+            elif key := source.get("secretKeyRef"):
+                values = secret(key["name"])
+                if key["key"] not in values and key.get("optional"):
+                    continue
+                value = values[key["key"]]
             else:
                 assert not source, source
-                expand = r"\$\$|\$\((\w+)\)"
-                value = re.sub(expand, lambda m: env[m[1]] if m[1] else "$", variable["value"])
+                value = expand(variable["value"], env)
             env[variable["name"]] = value
         return env
+
+    def files(self, volume):
+        """The contents of a volume without a claim, by name."""
+        if "emptyDir" in volume:
+            return {}
+        values, items = secret(volume["secret"]["secretName"]), volume["secret"].get("items")
+        return {item["path"]: values[item["key"]] for item in items} if items else values
 
     def volume(self, volume, group):
         """Returns a directory. Like a new disk, it belongs to root and to the pod's fsGroup."""
@@ -141,7 +157,7 @@ class Pod:
         else:
             folder = HOME / f"{self.object['metadata']['uid']}-{volume['name']}"
             folder.mkdir(exist_ok=True)
-            for key, value in secret(volume["secret"]["secretName"]).items():
+            for key, value in self.files(volume).items():
                 (folder / key).write_text(value)
                 (folder / key).chmod(volume["secret"]["defaultMode"])
                 os.chown(folder / key, 0, group)
@@ -166,10 +182,10 @@ class Pod:
             folder = self.volume(volumes[mount["name"]], security["fsGroup"])
             mode = "ro" if mount.get("readOnly") else "rw"
             flags.append(f"--volume={folder}:{mount['mountPath']}:{mode}")
-        self.container = podman.Container(
-            self.name, self.spec["command"], self.environment(), flags
-        )
-        self.report(False)
+        env = self.environment()
+        command = [*self.spec["command"], *(expand(arg, env) for arg in self.spec.get("args", ()))]
+        self.container = podman.Container(self.name, command, env, flags)
+        self.report("readinessProbe" not in self.spec)
 
     def report(self, ready):
         self.ready = ready
@@ -201,7 +217,8 @@ class Pod:
 
     def probe_until_deleted(self):
         """A kubelet would restart a container that exits or fails a probe. Here that is a failure."""
-        active, due, failures = ["startupProbe"], collections.Counter(), collections.Counter()
+        active = ["startupProbe"] if "startupProbe" in self.spec else []
+        due, failures = collections.Counter(), collections.Counter()
         while "deletionTimestamp" not in self.object["metadata"]:
             assert self.container.running(), f"{self.name} exited; see {self.container.log_path}"
             for kind in [kind for kind in active if due[kind] <= time.monotonic()]:
@@ -299,6 +316,8 @@ class Kubelet:
                     (ip,) = endpoint["addresses"]
                     if host := endpoint.get("hostname"):
                         names[f"{host}.{service}.{NAMESPACE}.svc.cluster.local"] = ip
+                    else:  # in place of the Service's own address
+                        names.setdefault(f"{service}.{NAMESPACE}.svc.cluster.local", ip)
                     for port in found["ports"]:
                         endpoints[service, port["name"]].append(f"{ip}:{port['port']}")
         return names, endpoints

@@ -15,9 +15,11 @@ import yaml
 
 import background
 import kubernetes
+import net
 import podman
 import tide
 from kubernetes import CORE, NAMESPACE, api, helm
+from postgres_server import Postgres
 
 CHART = tide.SOURCE / "packaging/helm/tidegate"
 ROLES = "coordinator", "participant"
@@ -389,3 +391,59 @@ def test_reinstalling_with_tls_keeps_the_data(release, tmp_path):
     upgrade("tls.hosts={other.test}")
     renewed = kubernetes.secret("tidegate-tls")
     assert [key for key in renewed if renewed[key] == certificates[key]] == ["ca.crt"]
+
+
+def test_mirror_follows_postgres(release):
+    """With passwords on both sides, and after the previous test with TLS."""
+    c = release
+    postgres = Postgres(listen_addresses=f"127.0.0.1,{net.CLIENT_ADDRESS}")
+
+    def wait_mirror():
+        def running():
+            return [pod for name, pod in c.kubelet.pods.items() if "mirror" in name and pod.ready]
+
+        return c.kubelet.wait_until("the mirror runs", running)[0]
+
+    def wait_orders(count):
+        query = "SELECT count(*) FROM shop.orders"
+        c.kubelet.wait_until("the rows arrive", lambda: c.sql(query)["data"] == [[count]])
+
+    with contextlib.closing(postgres):
+        with (postgres.folder / "data/pg_hba.conf").open("a") as rules:
+            rules.write("host all app samenet scram-sha-256\n")
+        postgres.sql("SELECT pg_reload_conf(); CREATE USER app REPLICATION PASSWORD 'of app'")
+        postgres.sql("CREATE DATABASE shop OWNER app")
+        orders = "CREATE TABLE orders (k int PRIMARY KEY, v text); INSERT INTO orders VALUES (0)"
+        postgres.sql(f"SET ROLE app; {orders}; CREATE TABLE audit (k int PRIMARY KEY)", "shop")
+        c.sql("CREATE USER mirror IDENTIFIED BY 'of mirror'")
+        c.sql(
+            "GRANT SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV, DROP_PRIV ON shop.* TO mirror"
+        )
+        logins = {
+            "source": f"postgres://app@{net.CLIENT_ADDRESS}:{postgres.port}/shop",
+            "source-password": "of app",
+            "user": "mirror",
+            "password": "of mirror",
+        }
+        api("POST", f"{CORE}/secrets", {"metadata": {"name": "shop-mirror"}, "stringData": logins})
+        upgrade("mirrors.shop.existingSecret=shop-mirror", "mirrors.shop.flags={--tables,orders}")
+        first = wait_mirror()
+        c.kubelet.wait_until(
+            "it has copied", lambda: "copied table orders" in first.container.log_path.read_text()
+        )
+        wait_orders(1)
+        assert c.sql("SHOW TABLES FROM shop")["data"] == [["_mirror"], ["orders"]]
+
+        # A transaction above 32 MiB needs the pod's only writable folder.
+        postgres.sql(
+            "INSERT INTO orders SELECT generate_series(1, 400), repeat('x', 100000)", "shop"
+        )
+        wait_orders(401)
+
+        api("DELETE", first.path)
+        c.kubelet.wait_until("it has ended", lambda: first.name not in c.kubelet.pods)
+        postgres.sql("DELETE FROM orders WHERE k > 1", "shop")
+        wait_orders(2)
+        assert "copied table" not in wait_mirror().container.log_path.read_text()
+        api("DELETE", f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/tidegate-mirror-shop")
+        c.kubelet.wait_until("it is gone", lambda: all("mirror" not in n for n in c.kubelet.pods))
