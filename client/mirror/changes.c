@@ -34,8 +34,8 @@ struct converter {
     const struct definition *d;
     bool is_exact; /* the destination has the source's rows; see rule 3 in copy.c */
     struct spool_reader reader;
-    uint32_t sent_count;
-    int places[PG_COLUMNS_MAX];
+    struct layout_history layouts; /* as of the reader's place */
+    struct layout layout;
     struct buf labels[PG_COLUMNS_MAX]; /* "name": */
     struct buf stored_lists[PG_COLUMNS_MAX], scratch;
     uint64_t invalid_count;
@@ -55,8 +55,15 @@ static int needs_copy(struct converter *c, const char *reason)
     return tg_fail(&c->m->msg, TG_STALE, "%s", reason);
 }
 
+static void rewind_changes(struct converter *c)
+{
+    spool_rewind(&c->reader, &c->table->changes.spool, c->m->spill);
+    c->layouts = c->table->layouts;
+}
+
 static int arrange(struct converter *c, const struct pg_message *message)
 {
+    const uint32_t sent_count = c->layout.sent_count;
     const bool has_before = message->before.count > 0;
     bool is_complete = true;
     const bool is_keyless = c->d->key_count == 0;
@@ -64,21 +71,24 @@ static int arrange(struct converter *c, const struct pg_message *message)
     c->deletes = message->kind == PG_DELETE || (is_keyless && message->kind == PG_UPDATE);
     c->writes = message->kind != PG_DELETE;
     c->lacks_values = false;
-    if (c->sent_count == 0 || (c->writes && message->after.count != c->sent_count) ||
-        ((has_before || c->deletes) && message->before.count != c->sent_count))
+    if (sent_count == 0 || (c->writes && message->after.count != sent_count) ||
+        ((has_before || c->deletes) && message->before.count != sent_count))
         return needs_copy(c, "a change has other columns than were announced");
+    if (!layout_accept(c->d, &c->layout, message, &c->layouts))
+        return needs_copy(c, COLUMNS_IN_DOUBT);
     for (uint32_t i = 0; i < c->d->count; i++) {
         const struct source_column *column = &c->d->columns[i];
         struct pg_value *before = &c->before[i], *after = &c->after[i];
+        const int place = c->layout.places[i];
 
         *before = *after = (struct pg_value){.kind = PG_NULL};
-        if (c->places[i] < 0 && column->initial != NULL)
+        if (place < 0 && column->initial != NULL)
             *before = *after = (struct pg_value){PG_TEXT, slice_str(column->initial)};
-        if (c->places[i] < 0 || column->is_nulled)
+        if (place < 0 || column->is_nulled)
             continue;
         if (has_before)
-            *before = message->before.values[c->places[i]];
-        *after = c->writes ? message->after.values[c->places[i]] : *before;
+            *before = message->before.values[place];
+        *after = c->writes ? message->after.values[place] : *before;
         if (after->kind == PG_UNCHANGED && before->kind == PG_TEXT)
             *after = *before;
         if (c->table->earlier != NULL &&
@@ -104,23 +114,21 @@ static int next_change(struct converter *c)
 
     if (c->moved_bytes > MOVED_BYTES_MAX)
         return needs_copy(c, "too many rows with large values have changed their keys");
-    for (uint32_t xid = 0;;) {
+    for (uint32_t serial = 0;;) {
         struct slice bytes;
         const int err = spool_next(&c->reader, &bytes, &c->m->msg);
 
         if (err != 0 || (c->at_end = bytes.len == 0))
             return err;
-        if (bytes.len == sizeof xid) {
-            memcpy(&xid, bytes.data, sizeof xid);
+        if (bytes.len == sizeof serial) {
+            memcpy(&serial, bytes.data, sizeof serial);
             continue;
         }
         TG_CHECK(pgoutput_decode(bytes, message) == 0);
         if (message->kind != PG_RELATION)
             return arrange(c, message);
-        if (!layout_match(c->d, c->table->earlier, message, xid, c->places))
-            return needs_copy(
-                c, "a change has columns that cannot be told apart, or another replica identity");
-        c->sent_count = message->column_count;
+        if (!layout_match(c->d, c->table->earlier, message, serial, &c->layouts, &c->layout))
+            return needs_copy(c, "a change has other columns, or another replica identity");
     }
 }
 
@@ -154,7 +162,7 @@ static int collect_moved(struct converter *c)
     const size_t size = sizeof *c->moved + c->d->count * sizeof(char *);
     int err;
 
-    spool_rewind(&c->reader, &c->table->changes.spool, c->m->spill);
+    rewind_changes(c);
     while ((err = next_change(c)) == 0 && !c->at_end) {
         if (!c->deletes || !c->lacks_values || find_moved(c, c->before) != NULL)
             continue;
@@ -331,7 +339,7 @@ static int collect_kept(struct converter *c)
     uint64_t hash;
     int err;
 
-    spool_rewind(&c->reader, &table->changes.spool, c->m->spill);
+    rewind_changes(c);
     while ((err = next_change(c)) == 0 && !c->at_end) {
         if (!c->deletes)
             continue;
@@ -412,11 +420,12 @@ int changes_load(struct mirror *m, struct mirror_table *table)
     if (err == 0 && changes->is_truncated && is_partial) /* one load cannot do both */
         err = target_load(&m->target, mirror_table_destination(table), "overwrite: true\r\n", NULL,
                           NULL);
-    spool_rewind(&c->reader, &changes->spool, m->spill);
+    rewind_changes(c);
     if (err == 0)
         err = target_load(&m->target, mirror_table_destination(table), headers,
                           rewrites ? produce_keyless : produce, c);
     table->changes.invalid_count = c->invalid_count;
+    table->changes.layouts = c->layouts;
 
     for (struct old_row *row = c->old_rows, *next; row != NULL; row = next) {
         next = row->hh.next;

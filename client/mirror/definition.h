@@ -57,7 +57,7 @@ const struct source_column *definition_key_column(const struct definition *d, ui
 
 /* Why the stream cannot take the rows from one definition to the other, or NULL if it can. That assumes
  * that partitions.h follows the partitions which only one of them has, and that the changes pass
- * layout_match() and source_column_has_label(). */
+ * layout.h and source_column_has_label(). */
 const char *definition_needs_copy(const struct definition *from, const struct definition *to);
 /* Whether changes from the time between the two definitions may not fit `to`. */
 bool definition_is_altered(const struct definition *from, const struct definition *to);

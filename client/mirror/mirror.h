@@ -14,6 +14,7 @@
 
 #include "client/cli/progress_bar.h"
 #include "client/mirror/copy_state.h"
+#include "client/mirror/layout.h"
 #include "client/mirror/source.h"
 #include "client/mirror/spool.h"
 #include "client/mirror/stamp.h"
@@ -24,6 +25,8 @@
 
 #define POSITION_TABLE "_mirror"
 #define JSON_LINES     "format: json\r\nread_json_by_line: true\r\n"
+/* A reason for a copy; see layout.h. */
+#define COLUMNS_IN_DOUBT "a change has columns that cannot be told apart"
 
 enum { MIRROR_TABLES_MAX = 1000 }; /* one transaction must be able to load them all */
 
@@ -43,13 +46,14 @@ struct written_partition {
 
 /* What a batch has for one table; for a delayed table, all batches since its delayed_lsn. */
 struct table_changes {
-    struct spool spool;    /* before each RELATION, it has the 4 bytes of relation_xid */
+    struct spool spool;    /* before each RELATION, it has the 4 bytes of relation_serial */
     struct buf partitions; /* of struct written_partition */
     bool has_rows, has_relation, is_truncated;
     bool has_unchanged, has_old_rows; /* the latter: an update or a delete */
     bool may_move_unchanged;          /* to another key */
     bool are_postponed;               /* the present batch does not load them */
     uint64_t invalid_count;           /* of values that its last load has replaced by NULL */
+    struct layout_history layouts;    /* after its last load */
 };
 
 struct mirror_table {
@@ -86,8 +90,9 @@ struct mirror_table {
     bool is_declared; /* as incomplete; see freshness.c */
     /* The values that --invalid-as-null has replaced since they were last logged, and when that was. */
     uint64_t invalid_count, invalid_logged_ms;
-    struct buf relation;   /* its last RELATION message */
-    uint32_t relation_xid; /* the transaction with which that came */
+    struct buf relation;           /* its last RELATION message */
+    uint32_t relation_serial;      /* counts those messages */
+    struct layout_history layouts; /* as of the position */
     /* The stream has introduced a partition that only `earlier` has. That may have been attached again
      * with other bounds before it was removed, so all rows are checked against the known bounds. */
     bool has_written_removed;

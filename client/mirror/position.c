@@ -15,6 +15,9 @@ enum { VISIBLE_POLLS = 600, VISIBLE_POLL_US = 50000 };
 static const char *const STATES[] = {"copying", "skipped", "altering", "current", "removed"};
 /* Replaces "altering" for a delayed table. Release 0.3 copies a table whose state it does not know. */
 static const char DELAYED[] = "delayed";
+/* Is saved in place of a table's `earlier` while its columns are unconfirmed. What could confirm them is
+ * not saved, so the next attempt copies the table. */
+static const char UNCONFIRMED[] = "unconfirmed";
 /* The columns that release 0.3 lacks. */
 #define ADDED_COLUMNS \
     "copy STRING, copy_definition STRING, failed_hash BIGINT, retry_us BIGINT, delayed_lsn BIGINT"
@@ -71,6 +74,7 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
         table->earlier = NULL;
         table->has_written_removed = false;
         table->delayed_lsn = table->repeat_ms = 0;
+        table->layouts.assumed_count = 0;
     }
     if (state != TABLE_ALTERING && !table->is_leaving)
         table->altered_lsn = 0; /* a restored source may never reach it */
@@ -257,10 +261,14 @@ static bool read_row(void *data, const struct json_value *row)
         snprintf(table->name, sizeof table->name, "%s", name);
     copy_state_read(table, row);
     if (mirror_table_follows(table)) {
-        table->earlier = definition_parse(client_json_str(row, "earlier", ""));
+        const char *earlier = client_json_str(row, "earlier", "");
+
+        table->earlier = definition_parse(earlier);
         table->altered_lsn = client_json_uint(row, "altered_lsn");
         if (is_delayed || table->staging != NULL) /* release 0.3 does not clear this column */
             table->delayed_lsn = client_json_uint(row, "delayed_lsn");
+        if (strcmp(earlier, UNCONFIRMED) == 0)
+            position_mark(table, TABLE_COPYING, COLUMNS_IN_DOUBT);
     }
     return true;
 }
@@ -396,6 +404,7 @@ static int print_rows(void *data, struct buf *out, uint64_t *rows)
         if (!table->is_unsaved && table->version == table->saved_version)
             continue;
         const struct stored_table original = copy_state_original(table);
+        const char *earlier = table->earlier != NULL ? table->earlier->text : "";
         json_writer_init(&writer, out, 0);
         json_writer_object(&writer);
         json_member_uint(&writer, "oid", table->oid);
@@ -410,7 +419,8 @@ static int print_rows(void *data, struct buf *out, uint64_t *rows)
             json_member_uint(&writer, "table_id", original.id);
             json_member_str(&writer, "definition",
                             original.definition != NULL ? original.definition->text : "");
-            json_member_str(&writer, "earlier", table->earlier != NULL ? table->earlier->text : "");
+            json_member_str(&writer, "earlier",
+                            table->layouts.assumed_count > 0 ? UNCONFIRMED : earlier);
             json_member_uint(&writer, "altered_lsn", table->altered_lsn);
             json_member_uint(&writer, "failed_hash", table->failed_hash);
             json_member_uint(&writer, "retry_us", table->retry_us);

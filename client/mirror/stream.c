@@ -88,7 +88,8 @@ static int add_change(struct mirror *m, struct batch *batch, struct slice bytes)
     }
     TG_CHECK_MEMORY(changes->partitions.err == 0 && table->relation.err == 0);
     if (!changes->has_relation && table->relation.len > 0) {
-        spool_add(&changes->spool, slice_of(&table->relation_xid, sizeof table->relation_xid));
+        spool_add(&changes->spool,
+                  slice_of(&table->relation_serial, sizeof table->relation_serial));
         spool_add(&changes->spool, buf_slice(&table->relation));
         batch->bytes += table->relation.len;
     }
@@ -144,7 +145,7 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
         if (table != NULL) {
             buf_clear(&table->relation);
             buf_append(&table->relation, bytes.data, bytes.len);
-            table->relation_xid = batch->xid;
+            table->relation_serial++;
             table->changes.has_relation = false;
         }
         batch->announced = message->table;
@@ -275,11 +276,24 @@ static int load_batch(struct mirror *m)
     return 0;
 }
 
+/* Keeps what the table's load has learned of its columns. Marks the table for a copy if the stream is at
+ * `lsn`, past the alteration, and has not confirmed them. */
+static void follow_layouts(struct mirror_table *table, uint64_t lsn)
+{
+    if (has_load(table)) {
+        table->is_unsaved |= table->layouts.assumed_count != table->changes.layouts.assumed_count;
+        table->layouts = table->changes.layouts;
+    }
+    if (table->layouts.assumed_count > 0 && lsn >= table->altered_lsn)
+        position_mark(table, TABLE_COPYING, COLUMNS_IN_DOUBT);
+}
+
 /* Records that the table has its changes before `lsn`. Returns whether that needs a commit. */
 static bool note_loaded(struct mirror *m, struct mirror_table *table, uint64_t lsn)
 {
     table->version += has_load(table);
     table->invalid_count += table->changes.invalid_count;
+    follow_layouts(table, lsn);
     position_clear_changes(table);
     if (mirror_table_is_delayed(table)) {
         log_info("mirror", "table %s is no longer delayed", table->name);

@@ -246,14 +246,61 @@ def test_several_column_changes(m):
         "brief_name": deployment("RENAME a TO x", "RENAME x TO a"),
         "new_type": deployment("ADD x bigint DEFAULT 1", "DROP n", "RENAME x TO n"),
         "moved_name": deployment("DROP a", "ADD a int"),
+        "new_had_old_name": deployment("DROP n", "ADD n int", "RENAME n TO x"),
+        "new_is_written": [*deployment("ADD x int", "DROP n"), "UPDATE $T SET x = k"],
+        "three_steps": deployment("DROP a", "RENAME b TO c", "ADD x int", "DROP n"),
     }
     doubtful = {
         "same_name": deployment("DROP n", "ADD n int"),
         "old_had_new_name": deployment("RENAME n TO x", "DROP x", "ADD x int"),
-        "new_had_old_name": deployment("DROP n", "ADD n int", "RENAME n TO x"),
         "added_twice": deployment("ADD x int DEFAULT 1", "DROP x", "ADD x int"),
     }
     assert run_cases(m, COLUMNS, followed | doubtful) == doubtful.keys()
+
+
+def test_column_is_replaced_beside_writes(m):
+    m.source(COLUMNS.replace("$T", "t"))
+    m.start()
+    m.wait_current()
+    for transaction in WRITE, ";".join(deployment("ADD extra int DEFAULT 1, DROP n")):
+        m.source(transaction.replace("$T", "t"))
+        m.wait_equal()
+    assert m.copies("t") == 1
+
+
+REPLACE = "ALTER TABLE t DROP n, ADD n int"
+FILL, RENAME = "UPDATE t SET n = 5 WHERE k = 1", "ALTER TABLE t RENAME n TO x"
+# What runs while an older transaction is open, what that then does, and what follows its commit.
+UNSEEN_NAMES = {
+    "late_write": [REPLACE, FILL, RENAME],
+    "late_drop": [f"{FILL}; {RENAME}; UPDATE t SET x = 6", "ALTER TABLE t DROP x, ADD x int", ""],
+    "savepoint": ["", f"SAVEPOINT s; {REPLACE}; {FILL}; {RENAME}", ""],
+}
+
+
+@pytest.mark.parametrize("case", UNSEEN_NAMES)
+def test_unseen_name_with_a_misleading_order_of_transactions(m, case):
+    during, own, after = UNSEEN_NAMES[case]
+    m.source(COLUMNS.replace("$T", "t"))
+    m.sync()
+    with m.postgres.connect(m.db) as older:
+        older.execute("BEGIN; SELECT pg_current_xact_id()")
+        m.source(*during.split(";"))
+        older.execute(f"{own}; COMMIT")
+    m.source(after)
+    assert m.sync() == {"t"}
+
+
+def test_unconfirmed_columns_are_not_forgotten_in_a_crash(m):
+    m.source(COLUMNS.replace("$T", "t"), "CREATE TABLE other (k int PRIMARY KEY, v text)")
+    m.sync()
+    slow = "INSERT INTO other VALUES ({}, repeat('x', 300000) || '{}')".format  # ends its batch
+    m.source(REPLACE, FILL, slow(1, ""), slow(2, "held"), RENAME)
+    with m.use_proxy(rate=500_000).hold(b"held"):
+        child = m.start()
+        tide.wait_until("it has the change", lambda: len(m.scan("other")[0]) > 0)
+        child.kill()
+    assert m.sync() == {"t"}
 
 
 # ---- Failover ----

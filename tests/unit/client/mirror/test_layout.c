@@ -39,58 +39,91 @@ static struct definition *define(const struct table *table, char nulled)
     return d;
 }
 
-/* Returns whether the message for `table` is matched, and fails if that gives a wrong place. */
-static bool match(const struct table *first, const struct table *table, const struct table *last,
-                  uint32_t xid, char nulled)
+/* A table's stream, and what the mirror has made of it. */
+struct stream {
+    struct definition *earlier, *last;
+    struct layout_history history;
+    uint32_t serial;
+    bool has_wrong_value;
+};
+
+/* Sends an insert in that state of the table, after a new RELATION message if `is_new`. Each value is its
+ * column's number, but NULL in the column `null_name`. Returns whether the insert is accepted. */
+static bool insert(struct stream *s, const struct table *table, bool is_new, char null_name)
 {
-    static struct pg_message relation;
-    struct definition *earlier = define(first, nulled), *d = define(last, 0);
-    int places[PG_COLUMNS_MAX], expected[COLUMNS_MAX];
+    static const char numbers[] = "1234567";
+    static struct pg_message message;
+    static struct layout layout;
+    struct pg_value expected[COLUMNS_MAX];
 
-    relation.column_count = 0;
+    message.column_count = message.after.count = 0;
     for (int i = 0; i < COLUMNS_MAX; i++) {
-        const bool is_sent = table->names[i] != '\0' && table->names[i] != '-';
-
-        expected[i] = is_sent ? (int)relation.column_count++ : -1;
-        if (is_sent)
-            relation.columns[expected[i]] =
-                (struct pg_column){slice_of(&table->names[i], 1), INT4, true};
+        expected[i] = (struct pg_value){.kind = PG_NULL};
+        if (table->names[i] == '\0' || table->names[i] == '-')
+            continue;
+        if (table->names[i] != null_name)
+            expected[i] = (struct pg_value){PG_TEXT, slice_of(&numbers[i], 1)};
+        message.after.values[message.after.count++] = expected[i];
+        message.columns[message.column_count++] =
+            (struct pg_column){slice_of(&table->names[i], 1), INT4, true};
     }
-    const bool is_matched = layout_match(d, earlier, &relation, xid, places);
-    for (uint32_t i = 0; is_matched && i < d->count; i++)
-        assert_int_equal(places[i], expected[d->columns[i].number - 1]);
-    definition_free(earlier);
-    definition_free(d);
-    return is_matched;
+    s->serial += is_new;
+    assert_true(layout_match(s->last, s->earlier, &message, s->serial, &s->history, &layout));
+    if (!layout_accept(s->last, &layout, &message, &s->history))
+        return false;
+    for (uint32_t i = 0; i < s->last->count; i++) {
+        const int place = layout.places[i];
+        const struct slice found = place < 0 ? slice_str("") : message.after.values[place].text;
+
+        s->has_wrong_value |= !slice_equal(found, expected[s->last->columns[i].number - 1].text);
+    }
+    return true;
 }
 
-/* Checks a write in each state of the history, and then extends it by each possible ADD, DROP or RENAME.
- * Transaction 2 * N makes state N. */
+/* Writes in the states whose bits are set. Returns whether the table becomes current without a copy, and
+ * fails if it then has a wrong value. */
+static bool follow(struct stream s, const struct table *history, unsigned written, char null_name)
+{
+    bool is_accepted = true;
+
+    for (unsigned i = 0; is_accepted && written >> i != 0; i++)
+        if ((written >> i & 1) != 0)
+            is_accepted = insert(&s, &history[i], true, null_name);
+    const bool is_current = is_accepted && s.history.assumed_count == 0;
+    /* With a left-out column, not even a table that awaits a copy may have one. */
+    assert_false(s.has_wrong_value && (is_current || s.earlier->has_nulled));
+    return is_current;
+}
+
+/* Checks writes in each set of the history's states, and then extends it by each possible ADD, DROP or
+ * RENAME. Transaction N makes state N. */
 static void explore(struct table *history, uint32_t last)
 {
     const struct table *now = &history[last];
+    const struct stream plain = {.earlier = define(history, 0), .last = define(now, 0)};
+    const struct stream nulled = {.earlier = define(history, 'b'), .last = plain.last};
+    const unsigned all = (2u << last) - 1;
 
-    for (uint32_t i = 0; i <= last; i++) {
-        const bool is_matched = match(history, &history[i], now, 2 * i + 1, 0);
-
-        assert_true(is_matched || strchr(now->names, '-') != NULL);
-        match(history, &history[i], now, 2 * i, 0);
-        /* With a left-out column, not even a misleading order of transactions gives a wrong place. */
-        match(history, &history[i], now, i % 2 * 100, 'b');
-    }
+    for (unsigned written = 1; written <= all; written++)
+        assert_true(follow(plain, history, written, 0) || strchr(now->names, '-') != NULL);
+    follow(plain, history, all, 'c');
+    follow(nulled, history, all, 0);
+    definition_free(plain.earlier);
+    definition_free(plain.last);
+    definition_free(nulled.earlier);
     for (size_t column = 1; last < STEPS && column <= strlen(now->names); column++) {
         for (const char *name = "-abc"; *name != '\0' && now->names[column] != '-'; name++) {
             if (*name == '-' ? now->names[column] == '\0' : strchr(now->names, *name) != NULL)
                 continue;
             history[last + 1] = *now;
             history[last + 1].names[column] = *name;
-            history[last + 1].altered_by[column] = 2 * (last + 1);
+            history[last + 1].altered_by[column] = last + 1;
             explore(history, last + 1);
         }
     }
 }
 
-static void test_no_history_gives_a_wrong_place(void **state)
+static void test_no_history_gives_a_wrong_value(void **state)
 {
     struct table history[STEPS + 1] = {{.names = "kab"}};
 
@@ -98,24 +131,37 @@ static void test_no_history_gives_a_wrong_place(void **state)
     explore(history, 0);
 }
 
-static void test_names_decide_only_with_the_order_of_transactions(void **state)
+static void test_what_tells_a_dropped_column_from_a_new_one(void **state)
 {
-    const struct table first = {.names = "ka"}, last = {"k-b", {0, 10, 10}};
+    enum { OLD = 1, BOTH = 2, NEW = 4 };
+    const struct table history[] = {{.names = "ka"}, {"kab", {0, 0, 1}}, {"k-b", {0, 2, 1}}};
+    struct definition *first = define(&history[0], 0), *last = define(&history[2], 0);
+    struct stream s = {.earlier = first, .last = last};
 
     (void)state;
-    assert_true(match(&first, &first, &last, 9, 0));
-    assert_true(match(&first, &first, &last, UINT32_MAX, 0));
-    assert_true(match(&first, &last, &last, 11, 0));
-    assert_false(match(&first, &last, &last, 9, 0));
-    assert_false(match(&first, &last, &last, 10, 0));
-    assert_false(match(&first, &last, &last, 11, 'a'));
+    assert_false(follow(s, history, OLD, 0));
+    assert_false(follow(s, history, NEW, 0));
+    assert_false(follow(s, history, OLD | NEW, 'b'));
+    assert_true(follow(s, history, OLD | BOTH | NEW, 0));
+    assert_true(follow(s, history, NEW, 'b'));
+
+    /* A message that came before the alteration was seen. */
+    s = (struct stream){.last = first};
+    assert_true(insert(&s, &history[0], true, 0));
+    s.earlier = first;
+    s.last = last;
+    assert_true(insert(&s, &history[0], false, 0));
+    assert_true(follow(s, history, NEW, 'b'));
+    assert_false(follow(s, history, OLD, 0));
+    definition_free(first);
+    definition_free(last);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_no_history_gives_a_wrong_place),
-        cmocka_unit_test(test_names_decide_only_with_the_order_of_transactions)};
+        cmocka_unit_test(test_no_history_gives_a_wrong_value),
+        cmocka_unit_test(test_what_tells_a_dropped_column_from_a_new_one)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
