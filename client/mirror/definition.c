@@ -155,6 +155,7 @@ struct definition *definition_parse(const char *text)
     d->partitions = client_json_str(root, "partitions", "");
     d->file = (uint32_t)client_json_uint(root, "file");
     d->is_partitioned = d->file == 0;
+    d->altered_by = (uint32_t)client_json_uint(root, "altered_by");
     d->last_number = (uint32_t)client_json_uint(root, "last_number");
     JSON_FOR_EACH (entry, columns) {
         struct source_column *column = &d->columns[d->count++];
@@ -495,6 +496,20 @@ static bool keeps_partitions(const struct definition *from, const struct definit
     return keeps_file || !had_file;
 }
 
+/* Whether the table may have been attached to another and detached again. PostgreSQL publishes its changes
+ * meanwhile as those of that parent, and the catalog keeps no record of the parent or its row filter. But
+ * ATTACH PARTITION rewrites the table's row in the catalog, and that of every column. */
+static bool may_have_been_partition(const struct definition *from, const struct definition *to)
+{
+    for (const struct source_column *c = to->columns; c < to->columns + to->count; c++) {
+        const struct source_column *old = definition_find(from, c->number);
+
+        if (old != NULL && old->altered_by == c->altered_by)
+            return false;
+    }
+    return from->altered_by != to->altered_by;
+}
+
 const char *definition_needs_copy(const struct definition *from, const struct definition *to)
 {
     if (strcmp(from->signature, to->signature) != 0 || from->key_count != to->key_count)
@@ -527,7 +542,11 @@ const char *definition_needs_copy(const struct definition *from, const struct de
             return "a label of an enum was renamed, or several were added";
     }
     /* TRUNCATE and VACUUM FULL also give a table a new file, but alter no column. */
-    return has_altered_column(from, to) && from->file != to->file ? "it was rewritten" : NULL;
+    if (has_altered_column(from, to) && from->file != to->file)
+        return "it was rewritten";
+    return may_have_been_partition(from, to)
+               ? "all its columns were altered, so it may have been a partition for a while"
+               : NULL;
 }
 
 bool source_partition_next(const char **at, struct source_partition *partition)

@@ -40,9 +40,10 @@ struct definition {
     /* See definition_dropped_by(). NULL if release 0.3 saved the definition. */
     const struct json_value *dropped;
     bool is_partitioned, has_lists;
-    bool is_detaching; /* DETACH CONCURRENTLY has taken a partition out, but has not ended */
-    bool has_nulled;   /* a column of --as-null */
-    uint32_t file;     /* relfilenode */
+    bool is_detaching;   /* DETACH CONCURRENTLY has taken a partition out, but has not ended */
+    bool has_nulled;     /* a column of --as-null */
+    uint32_t file;       /* relfilenode */
+    uint32_t altered_by; /* as for a column; 0 if release 0.3 saved the definition */
     uint32_t last_number;
     size_t label_count; /* of all columns */
     uint32_t key_count, count;

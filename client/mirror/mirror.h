@@ -38,9 +38,10 @@ enum table_state {
     TABLE_REMOVED /* until the next commit deletes its row */
 };
 
-/* A partition that the stream has introduced for a change in transaction `xid`. */
+/* A partition that the stream has introduced for a change in transaction `xid`, which commits at `lsn`. */
 struct written_partition {
     uint32_t oid, xid;
+    uint64_t lsn;
     bool is_identified; /* see definition_is_identified() */
 };
 

@@ -35,22 +35,25 @@ static const char WAS_NEVER_ATTACHED[] =
     "    AND (a.cmin::text <> '0' OR age(i.xmin) <= age(split_part(next_xid, ':', 2)::xid) AND "
     "      left(redo_wal_file, 8) = left(pg_walfile_name(pg_current_wal_lsn()), 8)))";
 
-/* Sets *reason unless the stream has all rows of a new partition. It does if the partition still has its
- * first file, and that is empty or has always belonged to the table. */
-static int check_new(struct mirror *m, const struct mirror_table *table,
-                     const struct source_partition *partition, const char **reason)
+/* The stream has all rows of a new partition if either is true. Both need its first file. */
+struct new_partition {
+    bool is_empty, has_always_belonged;
+};
+
+/* Describes a partition that `known`, a definition of the table, lacks. */
+static int describe_new(struct mirror *m, const struct mirror_table *table,
+                        const struct definition *known, uint32_t oid, struct new_partition *found)
 {
     const int err = source_query(&m->catalog,
                                  "SELECT pg_relation_size(oid) = 0, %s, inhparent "
                                  "FROM pg_class c JOIN pg_inherits i ON inhrelid = oid "
                                  "WHERE oid = '%u' AND pg_relation_filenode(oid) = oid",
-                                 WAS_NEVER_ATTACHED, partition->oid);
+                                 WAS_NEVER_ATTACHED, oid);
     const uint32_t parent = (uint32_t)strtoul(source_text(&m->catalog, 2), NULL, 10);
-    const bool has_known_parent =
-        parent == table->oid || definition_has_partition(table->definition, parent);
+    const bool has_known_parent = parent == table->oid || definition_has_partition(known, parent);
 
-    if (!source_bool(&m->catalog, 0) && !(source_bool(&m->catalog, 1) && has_known_parent))
-        *reason = "a new partition has rows";
+    found->is_empty = source_bool(&m->catalog, 0);
+    found->has_always_belonged = source_bool(&m->catalog, 1) && has_known_parent;
     return err;
 }
 
@@ -74,20 +77,43 @@ int partitions_check_definition(struct mirror *m, const struct mirror_table *tab
             !definition_has_partition(oldest, partition.oid))
             *reason = "a partition was added and removed again";
     for (const char *at = to->partitions;
-         err == 0 && *reason == NULL && source_partition_next(&at, &partition);)
-        if (partition.file != 0 && !definition_has_partition(table->definition, partition.oid))
-            err = check_new(m, table, &partition, reason);
+         err == 0 && *reason == NULL && source_partition_next(&at, &partition);) {
+        struct new_partition found = {0};
+
+        if (partition.file == 0 || definition_has_partition(table->definition, partition.oid))
+            continue;
+        err = describe_new(m, table, table->definition, partition.oid, &found);
+        if (!found.is_empty && !found.has_always_belonged)
+            *reason = "a new partition has rows";
+    }
+    return err;
+}
+
+/* Sets *reason if a new partition may have lost rows that the stream has for it. One that was empty when
+ * the mirror saw it may have been detached, emptied and attached again. */
+static int check_written_new(struct mirror *m, const struct mirror_table *table,
+                             const struct written_partition *written, const char **reason)
+{
+    struct new_partition found = {0};
+
+    if (written->lsn >= table->altered_lsn)
+        return 0;
+    const int err = describe_new(m, table, oldest_definition(table), written->oid, &found);
+    if (!found.has_always_belonged)
+        *reason = "an attached partition had rows";
     return err;
 }
 
 /* The catalog does not show a partition that was added and removed between two looks at it. Nor does it
  * show a TRUNCATE by the transaction that created the partition, which keeps the file. */
-void partitions_check_changes(struct mirror_table *table)
+int partitions_check_changes(struct mirror *m, struct mirror_table *table)
 {
     const struct buf *list = &table->changes.partitions;
     const char *reason = NULL;
+    int err = 0;
 
-    for (size_t at = 0; at < list->len; at += sizeof(struct written_partition)) {
+    for (size_t at = 0; err == 0 && reason == NULL && at < list->len;
+         at += sizeof(struct written_partition)) {
         struct written_partition written;
         struct source_partition partition;
 
@@ -100,9 +126,12 @@ void partitions_check_changes(struct mirror_table *table)
             table->has_written_removed |= !is_present;
         else if (!is_present || !pg_xid_precedes(partition.attached_by, written.xid))
             reason = "a new or removed partition had rows";
+        else
+            err = check_written_new(m, table, &written, &reason);
     }
-    if (reason != NULL)
+    if (err == 0 && reason != NULL)
         position_mark(table, TABLE_COPYING, reason);
+    return err;
 }
 
 /* ---- Removed partitions ---- */

@@ -9,7 +9,7 @@
 int partitions_check_definition(struct mirror *m, const struct mirror_table *table,
                                 const struct definition *to, const char **reason);
 /* Marks the table for a copy if its batch has rows of a partition that the definitions do not explain. */
-void partitions_check_changes(struct mirror_table *table);
+int partitions_check_changes(struct mirror *m, struct mirror_table *table);
 /* Whether the table may still have rows of a removed partition, and so cannot become current. */
 bool partitions_are_leaving(const struct mirror_table *table);
 /* Whether partitions_delete() should be called, once the mirror is at `lsn`. */

@@ -103,6 +103,7 @@ static const char PARTS[] =
 static const char DEFINITION[] =
     "json_strip_nulls(json_build_object('name', name, 'sql_name', sql_name, "
     "  'file', t.relfilenode::int8, 'last_number', t.relnatts, "
+    "  'altered_by', (SELECT xmin::text::int8 FROM pg_class WHERE oid = t.oid), "
     "  'signature', md5(concat_ws('/', pub.xmin, membership, "
     "    coalesce((SELECT min(oid) FROM pg_constraint "
     "      WHERE conrelid = t.oid AND conindid = k.indexrelid), k.indexrelid), "
@@ -243,8 +244,7 @@ static const char OMISSIONS[] =
 
 /* `membership` is NULL unless the table is published, and changes if the table may have left the
  * publication for a while. One that is not published by name leaves while it is unlogged, which gives
- * it a new file, or while it is in another schema, which rewrites its row in pg_depend. Any table
- * leaves while it is a partition of one with a row filter, which rewrites its row in pg_class. */
+ * it a new file, or while it is in another schema, which rewrites its row in pg_depend. */
 #define SQL_JOIN_MEMBERSHIP                                                                      \
     "LEFT JOIN pg_publication_rel member ON prpubid = pub.oid AND prrelid = t.oid "              \
     "CROSS JOIN LATERAL (SELECT CASE WHEN member.oid IS NOT NULL THEN member.oid::text "         \
@@ -253,11 +253,7 @@ static const char OMISSIONS[] =
     "      FROM pg_depend d WHERE classid = 'pg_class'::regclass AND objid = t.oid "             \
     "        AND refclassid = 'pg_namespace'::regclass)) "                                       \
     "    FROM pg_publication_namespace s WHERE pnpubid = pub.oid AND pnnspid = t.relnamespace) " \
-    "  END || CASE WHEN EXISTS (SELECT FROM pg_publication_rel r JOIN pg_partitioned_table "     \
-    "    ON partrelid = r.prrelid WHERE r.prpubid = (SELECT oid FROM pub) AND r.prqual IS NOT "  \
-    "NULL) "                                                                                     \
-    "  THEN (SELECT ' ' || xmin FROM pg_class WHERE oid = t.oid) ELSE '' END "                   \
-    "  AS membership) published "
+    "  END AS membership) published "
 
 /* `k` is the index of the key. `spare` is the best index that could be the replica identity. It is the
  * key of a table whose identity is FULL, except in a mirror that release 0.3 began, where that would

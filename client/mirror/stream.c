@@ -81,7 +81,7 @@ static int add_change(struct mirror *m, struct batch *batch, struct slice bytes)
         copy_state_note_writer(table, batch->xid);
     struct table_changes *changes = &table->changes;
     if (starts_partition) {
-        const struct written_partition written = {batch->announced, batch->xid,
+        const struct written_partition written = {batch->announced, batch->xid, batch->last.lsn,
                                                   batch->is_identified};
 
         buf_append(&changes->partitions, &written, sizeof written);
@@ -317,7 +317,8 @@ static int apply_batch(struct mirror *m, const struct batch *batch)
     int err;
 
     FOR_EACH_TABLE (table, m) {
-        partitions_check_changes(table);
+        if ((err = partitions_check_changes(m, table)) != 0)
+            return err;
         table->changes.are_postponed =
             mirror_table_is_delayed(table) && mirror_now_ms() < table->repeat_ms;
     }

@@ -84,6 +84,19 @@ def test_attached_partition_is_recognized_after_a_crash_of_the_source(m):
     assert m.sync() == {"t"}
 
 
+def test_new_partition_is_emptied_while_it_is_detached(m):
+    m.source(DAYS.replace("$T", "t"))
+    m.sync()
+    with m.postgres.connect(m.db) as older:
+        older.execute("BEGIN; SELECT pg_current_xact_id()")
+        m.source(partition(4, "t"), "INSERT INTO t VALUES (40)")
+        m.source("ALTER TABLE t DETACH PARTITION t4; DELETE FROM t4")
+        older.execute("ALTER TABLE t ATTACH PARTITION t4 FOR VALUES FROM (40) TO (50); COMMIT")
+    m.source("VACUUM t4")
+    assert m.source("SELECT pg_relation_size('t4')") == [(0,)]
+    assert m.sync() == {"t"}
+
+
 # The type, the bounds of the partition that is dropped, and values on both sides of them.
 BOUNDS = {
     "big": ("bigint", f"FROM (-5) TO ({2**53 + 1})", [-6, -5, 2**53, 2**53 + 1]),
@@ -243,6 +256,8 @@ def test_several_column_changes(m):
         "drop_and_add": deployment("DROP n", "ADD extra int DEFAULT 1"),
         "drop_all": deployment("DROP a, DROP b, DROP n, ADD x date"),
         "brief_column": deployment("ADD x int DEFAULT 1", "DROP x"),
+        "all_renamed": deployment(*(f"RENAME {c} TO {c}{c}" for c in "abn"))
+        + ["ALTER TABLE $T RENAME k TO id"],
         "brief_name": deployment("RENAME a TO x", "RENAME x TO a"),
         "new_type": deployment("ADD x bigint DEFAULT 1", "DROP n", "RENAME x TO n"),
         "moved_name": deployment("DROP a", "ADD a int"),

@@ -113,6 +113,31 @@ def test_table_was_a_partition_behind_a_row_filter(m):
     assert m.target("SELECT k FROM t") == [[2]]
 
 
+def test_row_filter_of_a_former_parent_is_gone(m):
+    alter = f"ALTER PUBLICATION {m.slot}"
+    m.source(f"CREATE PUBLICATION {m.slot} FOR TABLE t WITH (publish_via_partition_root)")
+    m.sync()
+    m.source(
+        "CREATE TABLE p (LIKE t INCLUDING ALL) PARTITION BY RANGE (k)",
+        f"{alter} ADD TABLE p WHERE (k < 0)",
+        "ALTER TABLE p ATTACH PARTITION t DEFAULT",
+        WRITE,
+        "ALTER TABLE p DETACH PARTITION t",
+        "DROP TABLE p",
+    )
+    assert m.sync() == {"t"}
+
+
+def test_partitioned_table_was_a_partition(m):
+    """The stream then names only the former parent and the lowest partition."""
+    m.source(PARTITIONED, "CREATE TABLE top (LIKE p INCLUDING ALL) PARTITION BY RANGE (k)")
+    run_printed(m)
+    m.sync()
+    m.source("ALTER TABLE top ATTACH PARTITION p DEFAULT", "UPDATE p SET k = 2")
+    m.source("ALTER TABLE top DETACH PARTITION p")
+    assert "p" in m.sync()
+
+
 def test_left_out_columns_are_not_forgotten_silently(m):
     m.source("UPDATE t SET v = NULL")
     run_printed(m)
