@@ -10,6 +10,7 @@
 #include <inttypes.h>
 
 #include "client/mirror/bounds.h"
+#include "client/mirror/encoding.h"
 #include "client/mirror/layout.h"
 #include "client/mirror/mirror.h"
 #include "common/base/checksum.h"
@@ -42,6 +43,8 @@ struct converter {
     /* The present change, by column. */
     struct pg_value before[PG_COLUMNS_MAX], after[PG_COLUMNS_MAX];
     bool at_end, deletes, writes, lacks_values;
+    /* Those of its values that were converted to UTF-8. */
+    struct buf before_texts[PG_COLUMNS_MAX], after_texts[PG_COLUMNS_MAX];
     struct moved_row *moved, *fetching;
     size_t moved_bytes;
     struct buf route;
@@ -59,6 +62,24 @@ static void rewind_changes(struct converter *c)
 {
     spool_rewind(&c->reader, &c->table->changes.spool, c->m->spill);
     c->layouts = c->table->layouts;
+}
+
+/* Sets the values of a column in the present change from that place of the message, in UTF-8. */
+static int take_values(struct converter *c, const struct pg_message *message, uint32_t column,
+                       int place)
+{
+    struct pg_value *before = &c->before[column], *after = &c->after[column];
+    struct source *catalog = &c->m->catalog;
+
+    if (message->before.count > 0)
+        *before = message->before.values[place];
+    int err = encoding_convert(catalog, &before->text, &c->before_texts[column]);
+    *after = c->writes ? message->after.values[place] : *before;
+    if (err == 0 && c->writes)
+        err = encoding_convert(catalog, &after->text, &c->after_texts[column]);
+    if (after->kind == PG_UNCHANGED && before->kind == PG_TEXT)
+        *after = *before;
+    return err == TG_DATA_QUALITY ? definition_refuse_text(c->d, column, &c->m->msg) : err;
 }
 
 static int arrange(struct converter *c, const struct pg_message *message)
@@ -86,11 +107,9 @@ static int arrange(struct converter *c, const struct pg_message *message)
             *before = *after = (struct pg_value){PG_TEXT, slice_str(column->initial)};
         if (place < 0 || column->is_nulled)
             continue;
-        if (has_before)
-            *before = message->before.values[place];
-        *after = c->writes ? message->after.values[place] : *before;
-        if (after->kind == PG_UNCHANGED && before->kind == PG_TEXT)
-            *after = *before;
+        const int err = take_values(c, message, i, place);
+        if (err != 0)
+            return err;
         if (c->table->earlier != NULL &&
             !(source_column_has_label(column, *before) && source_column_has_label(column, *after)))
             return needs_copy(c, "a new label of an enum was renamed");
@@ -116,7 +135,7 @@ static int next_change(struct converter *c)
         return needs_copy(c, "too many rows with large values have changed their keys");
     for (uint32_t serial = 0;;) {
         struct slice bytes;
-        const int err = spool_next(&c->reader, &bytes, &c->m->msg);
+        int err = spool_next(&c->reader, &bytes, &c->m->msg);
 
         if (err != 0 || (c->at_end = bytes.len == 0))
             return err;
@@ -127,6 +146,8 @@ static int next_change(struct converter *c)
         TG_CHECK(pgoutput_decode(bytes, message) == 0);
         if (message->kind != PG_RELATION)
             return arrange(c, message);
+        if ((err = encoding_convert_names(&c->m->catalog, message, &c->scratch)) != 0)
+            return err;
         if (!layout_match(c->d, c->table->earlier, message, serial, &c->layouts, &c->layout))
             return needs_copy(c, "a change has other columns, or another replica identity");
     }
@@ -442,6 +463,8 @@ int changes_load(struct mirror *m, struct mirror_table *table)
     for (uint32_t i = 0; i < c->d->count; i++) {
         buf_close(&c->labels[i]);
         buf_close(&c->stored_lists[i]);
+        buf_close(&c->before_texts[i]);
+        buf_close(&c->after_texts[i]);
     }
     buf_close(&c->scratch);
     buf_close(&c->reader.loaded);

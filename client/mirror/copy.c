@@ -168,7 +168,7 @@ static int commit_read(struct mirror *m, struct mirror_table *table)
 /* ---- Snapshots ---- */
 
 /* Moves the position to `lsn` while no table follows the stream. The backlog is read only if it may
- * name former partitions with a left-out column, and only as far as PostgreSQL can send it. */
+ * name former partitions with a left-out column. */
 static int skip_to(struct mirror *m, uint64_t lsn)
 {
     bool needs_partitions = false;
@@ -176,7 +176,7 @@ static int skip_to(struct mirror *m, uint64_t lsn)
     FOR_EACH_TABLE (table, m)
         needs_partitions |= mirror_table_needs_backlog(table);
     int err = needs_partitions ? stream_follow(m, lsn) : 0;
-    if ((err != 0 && err != TG_STALE) || (err = reconcile_tables(m)) != 0)
+    if (err != 0 || (err = reconcile_tables(m)) != 0)
         return err;
     source_close(&m->stream);
     m->lsn = lsn;

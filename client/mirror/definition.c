@@ -291,6 +291,26 @@ static int refuse_value(const struct definition *d, const struct pg_value *row, 
     return TG_DATA_QUALITY;
 }
 
+/* A copy fails at such text too, so --invalid-as-null is no remedy. */
+int definition_refuse_text(const struct definition *d, uint32_t column, struct tg_errmsg *msg)
+{
+    const struct source_column *c = &d->columns[column];
+    const struct tg_errmsg cause = *msg;
+    struct buf flag = BUF_INIT;
+
+    if (c->key == 0) {
+        buf_append_str(&flag, ", or leave out the column with --as-null ");
+        append_escaped(&flag, d->name);
+        buf_append_u8(&flag, '.');
+        append_escaped(&flag, c->name);
+    }
+    TG_CHECK_MEMORY(buf_cstr(&flag) != NULL);
+    tg_fail(msg, TG_DATA_QUALITY, "table %s, column %s: %s; change that text in PostgreSQL%s",
+            d->name, c->name, cause.text, buf_cstr(&flag));
+    buf_close(&flag);
+    return TG_DATA_QUALITY;
+}
+
 int definition_convert_value(const struct definition *d, const struct pg_value *row,
                              uint32_t column, struct pg_value *value, struct buf *scratch,
                              uint64_t *invalid_count, struct tg_errmsg *msg)

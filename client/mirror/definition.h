@@ -100,6 +100,8 @@ bool source_column_has_label(const struct source_column *column, struct pg_value
 int definition_convert_value(const struct definition *d, const struct pg_value *row,
                              uint32_t column, struct pg_value *value, struct buf *scratch,
                              uint64_t *invalid_count, struct tg_errmsg *msg);
+/* Completes the message of encoding_convert() with the column and the remedy. Returns TG_DATA_QUALITY. */
+int definition_refuse_text(const struct definition *d, uint32_t column, struct tg_errmsg *msg);
 /* Appends a line of COPY, whose decoded values are `row`, with each value converted in that way.
  * After an error, `out` may have a part of the line. */
 int definition_append_copy_line(const struct definition *d, struct slice line,

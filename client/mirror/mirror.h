@@ -331,7 +331,7 @@ int changes_load(struct mirror *m, struct mirror_table *table);
 /* ---- stream.c ---- */
 
 /* Applies one batch of the commits before `end`. Opens m->stream if it is closed, and closes it at
- * `end`. TG_STALE at a change that PostgreSQL cannot send. */
+ * `end`. */
 int stream_step(struct mirror *m, uint64_t end);
 /* Repeats that until the position is `end`. */
 int stream_follow(struct mirror *m, uint64_t end);

@@ -476,7 +476,7 @@ int source_open(struct source *source, const char *url, bool replicates,
     if (PQstatus(source->conn) != CONNECTION_OK)
         return fail(source);
     const char *encoding = PQparameterStatus(source->conn, "server_encoding");
-    source->is_utf8 = encoding != NULL && strcmp(encoding, "UTF8") == 0;
+    source->encoding = pg_char_to_encoding(encoding != NULL ? encoding : "");
     const char *standby = PQparameterStatus(source->conn, "in_hot_standby");
     if (PQserverVersion(source->conn) < 150000)
         return tg_fail(msg, TG_INVALID, "the source must be PostgreSQL 15 or later");
@@ -507,6 +507,7 @@ void source_close(struct source *source)
     PQfreemem(source->data);
     PQclear(source->result);
     PQfinish(source->conn);
+    buf_close(&source->characters);
     *source = (struct source){0};
 }
 
@@ -743,11 +744,11 @@ int source_copy_next(struct source *source, struct slice *line, struct pg_tuple 
 /* ---- The stream ---- */
 
 /* While a large batch is applied, nobody reads the stream. Its keepalives satisfy wal_sender_timeout,
- * but not tcp_user_timeout. */
+ * but not tcp_user_timeout. For a client with the encoding SQL_ASCII, the server converts nothing. */
 int source_start_stream(struct source *source, uint64_t from, bool with_messages)
 {
     struct buf publication = BUF_INIT;
-    int err = source_query(source, "SET tcp_user_timeout = 0; "
+    int err = source_query(source, "SET tcp_user_timeout = 0; SET client_encoding = SQL_ASCII; "
                                    "SELECT current_setting('tidegate.slot'), quote_ident(pubname) "
                                    "FROM (" SQL_PUBLICATION ") pub");
 

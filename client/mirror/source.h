@@ -122,10 +122,11 @@ extern const char *const source_setting_names[SETTING_COUNT];
 struct source {
     PGconn *conn; /* shared with the thread that sends keepalives; see session.h */
     struct session *session;
-    PGresult *result;    /* of the last query */
-    char *data;          /* the last row or message of a COPY */
-    bool is_utf8;        /* the database's encoding */
-    bool is_unix_socket; /* as the server sees the connection */
+    PGresult *result;      /* of the last query */
+    char *data;            /* the last row or message of a COPY */
+    int encoding;          /* the database's, as libpq numbers them */
+    struct buf characters; /* whose forms in UTF-8 are known; see encoding.c */
+    bool is_unix_socket;   /* as the server sees the connection */
     struct tg_errmsg *msg;
 };
 
@@ -195,7 +196,7 @@ int source_copy_next(struct source *source, struct slice *line, struct pg_tuple 
                      struct buf *scratch);
 
 /* Starts the slot's stream on a connection that replicates. It omits the commits before `from`.
- * Only `with_messages` does it have PG_LOGICAL_MESSAGE. */
+ * Only `with_messages` does it have PG_LOGICAL_MESSAGE. Its text is not converted; see encoding.h. */
 int source_start_stream(struct source *source, uint64_t from, bool with_messages);
 /* Returns a message of the stream, which is valid until the next call, or waits briefly and returns
  * an empty one. */

@@ -47,7 +47,7 @@ static int search_stream(struct source *stream, const struct stamp *stamp,
     *is_found = err == 0 && message->kind == PG_LOGICAL_MESSAGE && message->lsn == stamp->end_lsn &&
                 slice_equal_str(message->contents, contents);
     free(message);
-    return err == TG_DATA_QUALITY ? 0 : err; /* only a copy gets past such a change anyway */
+    return err;
 }
 
 /* A slot returns to an earlier time together with its server. So if it has passed the stamp, the mirror

@@ -68,22 +68,14 @@ static void apply_limit(const struct mirror *m, PGresult *list)
     }
 }
 
-/* A failed table stays published, since publishing it again may need an administrator. But text that
- * has no form in UTF-8 ends the stream for all tables, so there the failure is an obstacle too. */
+/* A failed table stays published, since publishing it again may need an administrator. */
 void stop_add_obstacles(const struct mirror *m, PGresult *list)
 {
     for (int i = 0; i < PQntuples(list); i++) {
-        const struct mirror_table *table = find_listed(m, list, i);
         struct tg_errmsg reason;
 
-        if (!PQgetisnull(list, i, LISTED_OBSTACLE))
-            continue;
-        if (source_check_table(list, i, &reason) != 0) {
+        if (PQgetisnull(list, i, LISTED_OBSTACLE) && source_check_table(list, i, &reason) != 0)
             set_obstacle(list, i, &reason);
-        } else if (!m->catalog.is_utf8 && has_failed(table, list, i)) {
-            tg_errmsg_init(&reason, table->reason);
-            set_obstacle(list, i, &reason);
-        }
     }
     apply_limit(m, list);
 }

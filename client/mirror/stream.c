@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "client/mirror/column_rules.h"
+#include "client/mirror/encoding.h"
 #include "client/mirror/failover.h"
 #include "client/mirror/mirror.h"
 #include "client/mirror/partitions.h"
@@ -107,6 +108,19 @@ static int add_change(struct mirror *m, struct batch *batch, struct slice bytes)
     return err;
 }
 
+/* Sets batch->is_identified for the present message, a RELATION. */
+static int check_identity(struct mirror *m, struct batch *batch)
+{
+    const struct mirror_table *table = find_following(m, batch, batch->announced);
+    struct buf names = BUF_INIT;
+    const int err = table != NULL ? encoding_convert_names(&m->catalog, &m->message, &names) : 0;
+
+    batch->is_identified =
+        err == 0 && table != NULL && definition_is_identified(table->definition, &m->message);
+    buf_close(&names);
+    return err;
+}
+
 static int add_message(struct mirror *m, struct batch *batch, struct slice bytes)
 {
     const struct pg_message *message = &m->message;
@@ -137,9 +151,7 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
         m->lag_ms = (MAX(message->sent_us, message->commit_us) - message->commit_us) / 1000;
         break;
     case PG_RELATION:
-        table = find_following(m, batch, batch->announced);
-        batch->is_identified =
-            table != NULL && definition_is_identified(table->definition, message);
+        err = check_identity(m, batch);
         /* The server does not repeat the message when a table begins to follow. */
         table = position_find(m, message->table);
         if (table != NULL) {
@@ -149,7 +161,7 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
             table->changes.has_relation = false;
         }
         batch->announced = message->table;
-        return 0;
+        return err;
     case PG_TRUNCATE:
         cursor_init(&oids, message->truncated.data, message->truncated.len);
         while (cursor_left(&oids) > 0) {
@@ -176,17 +188,6 @@ static int add_message(struct mirror *m, struct batch *batch, struct slice bytes
     return err;
 }
 
-/* PostgreSQL can never send this change, and does not name its table. Only a copy of all gets past it. */
-static int skip_backlog(struct mirror *m)
-{
-    FOR_EACH_TABLE (table, m)
-        if (mirror_table_follows(table))
-            position_mark(table, TABLE_COPYING, "PostgreSQL could not send a change");
-    const int err = position_commit(m);
-    return err != 0 ? err
-                    : tg_fail(&m->msg, TG_STALE, "a change has text that has no form in UTF-8");
-}
-
 /* While a short batch is applied, PostgreSQL can go on decoding into the socket's buffers. So even with a
  * backlog, batches grow only if applying one takes long, as it does with many tables. */
 static uint64_t batch_ms(const struct mirror *m, const struct batch *batch)
@@ -210,8 +211,6 @@ static int receive_batch(struct mirror *m, struct batch *batch)
         struct slice bytes;
         int err = source_receive(&m->stream, &bytes);
 
-        if (err == TG_DATA_QUALITY)
-            return skip_backlog(m);
         if (err != 0 || (bytes.len > 0 && (err = add_message(m, batch, bytes)) != 0))
             return err;
         if (batch->in_transaction)

@@ -288,7 +288,7 @@ FILL, RENAME = "UPDATE t SET n = 5 WHERE k = 1", "ALTER TABLE t RENAME n TO x"
 # What runs while an older transaction is open, what that then does, and what follows its commit.
 UNSEEN_NAMES = {
     "late_write": [REPLACE, FILL, RENAME],
-    "late_drop": [f"{FILL}; {RENAME}; UPDATE t SET x = 6", "ALTER TABLE t DROP x, ADD x int", ""],
+    "late_drop": [f"{RENAME}; UPDATE t SET x = 6", "ALTER TABLE t DROP x, ADD x int", ""],
     "savepoint": ["", f"SAVEPOINT s; {REPLACE}; {FILL}; {RENAME}", ""],
 }
 

@@ -63,6 +63,56 @@ def test_bad_value_stops_its_table_until_a_retry(m, where):
     assert child.poll() is None
 
 
+def use_encoding(m, encoding):
+    m.postgres.sql(f"DROP DATABASE {m.db}")
+    m.postgres.sql(f"CREATE DATABASE {m.db} ENCODING {encoding} TEMPLATE template0")
+    m.postgres.sql(f"ALTER DATABASE {m.db} SET client_encoding = UTF8")
+    m.source(GOOD)
+
+
+# Text that the encoding has, and bytes without a form in UTF-8.
+ENCODINGS = {
+    "SQL_ASCII": ("é€", "e9"),
+    "WIN1252": ("é€", "81"),
+    "EUC_JP": ("日ｱ丂", "a9a1"),
+    "EUC_JIS_2004": ("か゚本", "8fa2a1"),
+}
+
+
+@pytest.mark.parametrize("encoding", ENCODINGS)
+def test_text_without_a_form_in_utf8_stops_only_its_table(m, encoding):
+    word, code = ENCODINGS[encoding]
+    spoil = f"UPDATE bad SET v = convert_from('\\x78{code}', '{encoding}')"
+    use_encoding(m, encoding)
+    m.source("CREATE TABLE bad (k int PRIMARY KEY, v text); INSERT INTO bad VALUES (1)")
+    m.source(f'CREATE TABLE words ("{word}" text PRIMARY KEY, list text[])')
+    m.source(f'CREATE PUBLICATION "{word}" FOR TABLE good, bad, words')
+    m.sync("--publication", word)
+    child = m.start()
+    m.source(f"INSERT INTO words VALUES ('{word}', '{{a{word}}}'), ('a{word}b', NULL); {spoil}")
+    wait_state(m, "bad", "skipped")
+    assert "needs a new copy" not in m.log()
+    assert f"column v: 0x{code} in encoding {encoding}" in reason(m, "bad")
+    m.source(f"""{spoil}; UPDATE words SET "{word}" = '{word * 2}' WHERE list IS NULL""")
+    assert_others_follow(m)
+    m.run("--once", "--retry", "bad", status=1)
+    m.run("--once", *re.search(r"--as-null \S+", m.log())[0].split())
+    m.source(spoil)
+    assert_others_follow(m)
+    m.source("UPDATE bad SET v = NULL")
+    m.wait_equal()
+    assert m.states()["bad"] == "current" and child.poll() is None
+    assert m.copies("good") == m.copies("words") == 1
+
+
+def test_malformed_text_in_a_utf8_database_is_not_replaced(m):
+    m.source("CREATE TABLE bad (k int PRIMARY KEY, v text)")
+    m.sync()
+    m.source("CREATE FUNCTION unchecked(bytea) RETURNS text LANGUAGE internal AS 'byteasend'")
+    m.source("INSERT INTO bad VALUES (1, unchecked('\\xe9'))")
+    assert "column v: 0xe9 in encoding UTF8" in m.run("--once", status=1)
+
+
 def test_stopped_table_resumes_when_its_definition_changes(m):
     m.source(BAD)
     m.sync()
