@@ -12,6 +12,7 @@
  * computes the next array. SQL_COLUMN_RULES in source.h describes the fields. */
 #include "client/mirror/column_rules.h"
 
+#include "client/mirror/encoding.h"
 #include "common/base/log.h"
 
 /* The rules, their lists and --tables share one value of the position table with a few short fields. */
@@ -164,7 +165,13 @@ static const char EMPTY_RULE[] =
 
 static int query(struct mirror *m, const char *text)
 {
-    return source_query(&m->catalog, "WITH %s SELECT * FROM (%s) result", RELATIONS, text);
+    struct buf whole = BUF_INIT;
+
+    buf_printf(&whole, "WITH %s SELECT * FROM (%s) result", RELATIONS, text);
+    TG_CHECK_MEMORY(buf_cstr(&whole) != NULL);
+    const int err = encoding_query(&m->catalog, buf_cstr(&whole));
+    buf_close(&whole);
+    return err;
 }
 
 /* Merges the rows of the query `changes` into the session's rules, and removes a rule whose row has
@@ -203,9 +210,9 @@ static int keep_rules(struct mirror *m)
 {
     static const int settings[] = {SETTING_COLUMN_RULES, SETTING_AS_TEXT, SETTING_AS_NULL};
     const int err =
-        query(m, "SELECT *, octet_length(convert_to(json_build_array(rules, as_text, as_null, "
+        query(m, "SELECT *, json_build_array(rules, as_text, as_null, "
                  "  current_setting('tidegate.excluded'), "
-                 "  current_setting('tidegate.tables'))::text, 'UTF8')) "
+                 "  current_setting('tidegate.tables')) "
                  "FROM (SELECT current_setting('tidegate.column_rules') AS rules, "
                  "  string_agg(DISTINCT name, ',') FILTER (WHERE as_type = 'STRING') AS as_text, "
                  "  string_agg(DISTINCT name, ',') FILTER (WHERE flag = 'as_null') AS as_null "
@@ -213,7 +220,7 @@ static int keep_rules(struct mirror *m)
 
     if (err != 0)
         return err;
-    if (strtoull(source_text(&m->catalog, 3), NULL, 10) > SETTINGS_BYTES_MAX)
+    if (strlen(source_text(&m->catalog, 3)) > SETTINGS_BYTES_MAX)
         return tg_fail(&m->msg, TG_INVALID,
                        "the columns that flags have named take over %d KiB with their "
                        "partitions and former names; divide the tables among new mirrors",

@@ -32,6 +32,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "client/mirror/encoding.h"
 #include "client/mirror/failover.h"
 #include "client/mirror/mirror.h"
 #include "client/mirror/range.h"
@@ -230,7 +231,7 @@ int copy_lock_table(struct mirror *m, uint32_t oid, struct definition **definiti
     int err = source_query(&m->snapshot, "ROLLBACK TO unlocked");
 
     *definition = NULL;
-    if (err != 0 || (err = source_read_tables(&m->snapshot, oid)) != 0 ||
+    if (err != 0 || (err = encoding_read_tables(&m->snapshot, oid)) != 0 ||
         !source_bool(&m->snapshot, LISTED_IS_PUBLISHED) ||
         source_text(&m->snapshot, LISTED_OBSTACLE)[0] != '\0')
         return err;
@@ -238,7 +239,7 @@ int copy_lock_table(struct mirror *m, uint32_t oid, struct definition **definiti
     TG_CHECK_MEMORY(d != NULL);
     const int lock_err = source_query(&m->snapshot, "LOCK %s %s IN ACCESS SHARE MODE",
                                       d->is_partitioned ? "" : "ONLY", d->sql_name);
-    if ((err = source_read_tables(&m->catalog, oid)) == 0 && is_listed_as(&m->catalog, d) &&
+    if ((err = encoding_read_tables(&m->catalog, oid)) == 0 && is_listed_as(&m->catalog, d) &&
         (err = lock_err) == 0)
         *definition = d;
     else

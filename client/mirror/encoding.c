@@ -12,7 +12,7 @@
 /* An entry of source->characters, which is sorted by `code`. */
 struct character {
     uint32_t code; /* its bytes in the database, as a big-endian number */
-    char utf8[12]; /* up to two code points */
+    char utf8[12]; /* up to two code points; "" if it has no form in UTF-8 */
 };
 
 static int refuse(struct source *source, uint32_t code)
@@ -38,19 +38,31 @@ static size_t find_place(const struct buf *characters, uint32_t code)
     return low;
 }
 
+/* Asks PostgreSQL for a character's form in UTF-8. A refusal does not abort an open transaction. */
+static int query_character(struct source *source, uint32_t code)
+{
+    const bool in_transaction = source_in_transaction(source);
+    int err = in_transaction ? source_command(source, "SAVEPOINT conversion") : 0;
+
+    if (err == 0)
+        err = source_query(source, "SELECT convert_from('\\x%x', getdatabaseencoding())", code);
+    if (!in_transaction || (err != 0 && err != TG_DATA_QUALITY))
+        return err;
+    const int failure = source_command(source, "ROLLBACK TO conversion; RELEASE conversion");
+    return failure != 0 ? failure : err;
+}
+
 /* Asks PostgreSQL for a character, and inserts it into the list at that offset. */
 static int add_character(struct source *source, uint32_t code, size_t offset)
 {
     struct buf *list = &source->characters;
     struct character character = {.code = code};
-    const int err =
-        source_query(source, "SELECT convert_from('\\x%x', getdatabaseencoding())", code);
+    const int err = query_character(source, code);
 
     if (err != 0 && err != TG_DATA_QUALITY)
         return err;
-    if (err != 0 || strlen(source_text(source, 0)) >= sizeof character.utf8)
-        return refuse(source, code);
-    snprintf(character.utf8, sizeof character.utf8, "%s", source_text(source, 0));
+    if (err == 0 && strlen(source_text(source, 0)) < sizeof character.utf8)
+        snprintf(character.utf8, sizeof character.utf8, "%s", source_text(source, 0));
     TG_CHECK_MEMORY(buf_extend(list, sizeof character) != NULL);
     memmove(list->data + offset + sizeof character, list->data + offset,
             list->len - sizeof character - offset);
@@ -66,9 +78,11 @@ static int append_character(struct source *source, uint32_t code, struct buf *ou
         offset < list->len && memcmp(list->data + offset, &code, sizeof code) == 0;
     const int err = is_known ? 0 : add_character(source, code, offset);
 
-    if (err == 0)
-        buf_append_str(out, (const char *)list->data + offset + offsetof(struct character, utf8));
-    return err;
+    if (err != 0)
+        return err;
+    const char *utf8 = (const char *)list->data + offset + offsetof(struct character, utf8);
+    buf_append_str(out, utf8);
+    return utf8[0] != '\0' ? 0 : refuse(source, code);
 }
 
 /* Whether PostgreSQL takes the text for UTF-8, as it does with SQL_ASCII, which means no encoding. */
@@ -146,4 +160,101 @@ int encoding_convert_names(struct source *source, struct pg_message *relation, s
     for (size_t i = 0, at = 0; i < relation->column_count; at += relation->columns[i++].name.len)
         relation->columns[i].name.data = scratch->data + at;
     return 0;
+}
+
+/* ---- Results of queries ---- */
+
+/* The length of the first character of a text that is not empty; 1 if that is malformed. */
+static size_t character_len(const struct source *source, const char *text, size_t len)
+{
+    const size_t full_len = needs_no_conversion(source) ? utf8_char_len(text, len)
+                                                        : (size_t)PQmblen(text, source->encoding);
+
+    return full_len == 0 ? 1 : MIN(full_len, len);
+}
+
+/* Converts one value of a result, and sets *is_replaced if it needed a ?. The message then says why. */
+static int convert_value(struct source *source, PGresult *result, int row, int column,
+                         bool *is_replaced)
+{
+    const char *text = PQgetvalue(result, row, column);
+    const size_t len = (size_t)PQgetlength(result, row, column);
+    struct buf out = BUF_INIT, scratch = BUF_INIT;
+    struct slice whole = slice_of(text, len);
+    int err = encoding_convert(source, &whole, &scratch);
+
+    if (err == TG_DATA_QUALITY) {
+        *is_replaced = true;
+        err = 0;
+        for (size_t at = 0; err == 0 && at < len;) {
+            struct slice character =
+                slice_of(text + at, character_len(source, text + at, len - at));
+
+            at += character.len;
+            if ((err = encoding_convert(source, &character, &scratch)) == TG_DATA_QUALITY) {
+                character = slice_str("?");
+                err = 0;
+            }
+            buf_append(&out, character.data, character.len);
+        }
+        TG_CHECK_MEMORY(out.err == 0);
+        whole = buf_slice(&out);
+    }
+    if (err == 0 && whole.data != (const uint8_t *)text)
+        TG_CHECK_MEMORY(PQsetvalue(result, row, column, (char *)whole.data, (int)whole.len));
+    buf_close(&out);
+    buf_close(&scratch);
+    return err;
+}
+
+static void set_obstacle(PGresult *list, int row, const struct tg_errmsg *cause)
+{
+    struct tg_errmsg reason;
+
+    tg_fail(&reason, TG_DATA_QUALITY,
+            "in its definition, %s; in PostgreSQL, change the name, enum label or partition bound "
+            "that has this text. If it was the default of an added column, update the rows and run "
+            "VACUUM FULL, which blocks the table's queries, or name the column in --as-null",
+            cause->text);
+    TG_CHECK_MEMORY(PQsetvalue(list, row, LISTED_OBSTACLE, reason.text, (int)strlen(reason.text)));
+}
+
+/* Converts the last result, which is in the database's encoding. If it is a list of tables, adds the
+ * obstacles. A note is about what the mirror leaves out, so its text stops nothing. */
+static int convert_result(struct source *source, bool is_list)
+{
+    PGresult *result = source->result;
+    int err = 0;
+
+    source->result = NULL;
+    for (int row = 0; err == 0 && row < PQntuples(result); row++) {
+        for (int column = 0; err == 0 && column < PQnfields(result); column++) {
+            bool is_replaced = false;
+
+            err = convert_value(source, result, row, column, &is_replaced);
+            if (is_replaced && is_list && column != LISTED_NOTE)
+                set_obstacle(result, row, source->msg);
+        }
+    }
+    PQclear(source->result);
+    source->result = result;
+    return err;
+}
+
+int encoding_query(struct source *source, const char *text)
+{
+    int err = source_begin_raw(source);
+
+    if (err == 0)
+        err = source_end_raw(source, source_query(source, "%s", text));
+    return err != 0 ? err : convert_result(source, false);
+}
+
+int encoding_read_tables(struct source *source, uint32_t oid)
+{
+    int err = source_begin_raw(source);
+
+    if (err == 0)
+        err = source_end_raw(source, source_read_tables(source, oid));
+    return err != 0 ? err : convert_result(source, true);
 }

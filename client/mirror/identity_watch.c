@@ -19,8 +19,10 @@ struct identity_watch {
     pthread_t thread;
 };
 
+/* The names only go back to the server, so they stay in its encoding; see source_begin_raw(). */
 static const char UNIDENTIFIED[] =
-    "SET lock_timeout = '2s'; SELECT prrelid::regclass FROM pg_publication_rel "
+    "SET client_encoding = SQL_ASCII; SET lock_timeout = '2s'; SELECT prrelid::regclass FROM "
+    "pg_publication_rel "
     "WHERE prpubid = (SELECT oid FROM pg_publication WHERE " SQL_IS_OWN_PUBLICATION ") "
     "  AND prrelid = ANY (" SQL_UNIDENTIFIED ")";
 

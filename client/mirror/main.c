@@ -6,6 +6,7 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 #include "client/mirror/column_rules.h"
+#include "client/mirror/encoding.h"
 #include "client/mirror/failover.h"
 #include "client/mirror/identity_watch.h"
 #include "client/mirror/mirror.h"
@@ -372,6 +373,17 @@ static int follow(struct command *command, struct mirror *m)
     return err;
 }
 
+/* If the source is not prepared, prints all missing commands and returns TG_INVALID. */
+static int check_source(struct source *catalog, bool is_first)
+{
+    bool server_lacks = false;
+    int err = source_check_server(catalog, &server_lacks);
+
+    if (err != 0 || !(server_lacks || is_first) || (err = encoding_read_tables(catalog, 0)) != 0)
+        return err;
+    return source_check_tables(catalog, server_lacks, is_first);
+}
+
 static int attempt(struct command *command, struct mirror *m)
 {
     int err = position_read(m);
@@ -404,7 +416,7 @@ static int attempt(struct command *command, struct mirror *m)
     if (!command->has_started && (selects_anew || is_first))
         err = selection_check(m);
     if (err != 0 || (err = column_rules_start(m, &command->columns)) != 0 ||
-        (err = source_check(&m->catalog, is_first)) != 0)
+        (err = check_source(&m->catalog, is_first)) != 0)
         return err;
     /* The rules are read again, since another mirror may have extended them before it made way. */
     if ((err = position_take(m)) != 0 || (err = staging_recover(m)) != 0 ||

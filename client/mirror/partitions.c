@@ -17,6 +17,7 @@
 #include <inttypes.h>
 
 #include "client/mirror/bounds.h"
+#include "client/mirror/encoding.h"
 #include "client/mirror/stop.h"
 #include "client/mirror/writers.h"
 #include "common/base/ascii.h"
@@ -174,7 +175,7 @@ static int search_source(struct mirror *m, const struct mirror_table *table,
     *result = source_bool(&m->catalog, 0) ? FOUND_NONE : FOUND_SOME;
 
     /* After other DDL, the names may have meant another table or column. */
-    const int err = source_read_tables(&m->catalog, table->oid);
+    const int err = encoding_read_tables(&m->catalog, table->oid);
     if (was_locked || strcmp(source_text(&m->catalog, LISTED_DEFINITION), d->text) != 0)
         *result = SEARCH_AGAIN;
     return err;

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "client/mirror/encoding.h"
 #include "client/mirror/mirror.h"
 #include "client/mirror/publication.h"
 #include "client/mirror/selection.h"
@@ -152,9 +153,8 @@ static void change_oid(struct mirror *m, struct mirror_table *table, uint32_t oi
 
 int position_match_names(struct mirror *m)
 {
-    const int err =
-        source_query(&m->catalog, "%s",
-                     "SELECT min(oid), name FROM (" SQL_TABLES ") t WHERE is_selected GROUP BY 2");
+    const int err = encoding_query(&m->catalog, "SELECT min(oid), name FROM (" SQL_TABLES
+                                                ") t WHERE is_selected GROUP BY 2");
 
     for (int i = 0; err == 0 && i < PQntuples(m->catalog.result); i++) {
         const uint32_t oid = source_uint32(m->catalog.result, i, 0);

@@ -93,26 +93,30 @@ static int set_tables(struct source *source, const char *name, const PGresult *l
 int publication_follow(struct source *source, uint64_t version, const PGresult *list)
 {
     struct publication publication = {0};
-    const int err = publication_read(source, &publication);
+    int err = publication_read(source, &publication);
 
     if (err != 0)
         return err;
     if (!publication.is_usable || publication.version != version)
         return tg_fail(source->msg, TG_CONFLICT, "publication %s was dropped or altered",
                        publication.name);
-    return publication.is_own ? set_tables(source, publication.name, list) : 0;
+    if (!publication.is_own || (err = source_begin_raw(source)) != 0)
+        return err;
+    return source_end_raw(source, set_tables(source, publication.name, list));
 }
 
 /* The number stays, since the position table may still have a stamp of release 0.3. */
 int publication_save_rules(struct source *source)
 {
-    return run_returned(
-        source,
+    static const char comment[] =
         "SELECT format('SET LOCAL synchronous_commit = local; "
         "  COMMENT ON PUBLICATION %I IS %L', pubname, wanted) "
         "FROM pg_publication, concat('" OWN_COMMENT "', " SQL_COMMENT_NUMBER ", "
         "  current_setting('tidegate.column_rules')) wanted "
-        "WHERE obj_description(oid, 'pg_publication') <> wanted AND " SQL_IS_OWN_PUBLICATION);
+        "WHERE obj_description(oid, 'pg_publication') <> wanted AND " SQL_IS_OWN_PUBLICATION;
+    const int err = source_begin_raw(source);
+
+    return err != 0 ? err : source_end_raw(source, run_returned(source, comment));
 }
 
 int publication_drop(struct source *source)

@@ -2,7 +2,7 @@
 /* The publication, which tells PostgreSQL whose changes to send.
  *
  * The mirror changes only its own (see SQL_IS_OWN_PUBLICATION). For an administrator's publication,
- * source_check() and source_read_tables() return the statements that it lacks.
+ * source_check_server() and source_read_tables() return the statements that it lacks.
  *
  * PostgreSQL decodes each change with the publication as it was at that time. A publication that was
  * replaced, renamed or given other options may have omitted changes, or not existed. So a slot is used

@@ -12,6 +12,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "client/mirror/encoding.h"
 #include "client/mirror/failover.h"
 #include "common/base/checksum.h"
 
@@ -392,7 +393,7 @@ static int begin_range(struct mirror *m, const struct mirror_table *table)
     if (err == 0)
         err = source_query(source, "%s; LOCK %s %s IN ACCESS SHARE MODE", BEGIN,
                            d->is_partitioned ? "" : "ONLY", d->sql_name);
-    if (err != 0 || (err = source_read_tables(source, table->oid)) != 0)
+    if (err != 0 || (err = encoding_read_tables(source, table->oid)) != 0)
         return err;
     if (strcmp(source_text(source, LISTED_DEFINITION), d->text) != 0)
         return tg_fail(&m->msg, TG_STALE, "its definition has changed");

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "client/mirror/column_rules.h"
+#include "client/mirror/encoding.h"
 #include "client/mirror/mirror.h"
 #include "client/mirror/partitions.h"
 #include "client/mirror/publication.h"
@@ -255,7 +256,7 @@ static int list_tables(struct mirror *m, PGresult **list, bool *have_rules_chang
 
     if (err != 0 || (err = column_rules_follow(m, have_rules_changed)) != 0 ||
         (err = selection_follow(m, &have_exclusions_changed)) != 0 ||
-        (err = source_read_tables(&m->catalog, 0)) != 0)
+        (err = encoding_read_tables(&m->catalog, 0)) != 0)
         return err;
     *list = PQcopyResult(m->catalog.result, PG_COPYRES_TUPLES);
     TG_CHECK_MEMORY(*list != NULL);

@@ -389,6 +389,44 @@ int source_query(struct source *source, const char *format, ...)
     return err;
 }
 
+int source_command(struct source *source, const char *text)
+{
+    PGresult *kept = source->result;
+
+    source->result = NULL;
+    const int err = source_query(source, "%s", text);
+    PQclear(source->result);
+    source->result = kept;
+    return err;
+}
+
+/* libpq does not know the status while a keepalive is in progress, which the empty query ends. */
+bool source_in_transaction(struct source *source)
+{
+    session_lock(source->session);
+    PQclear(PQexec(source->conn, ""));
+    const bool in_transaction = PQtransactionStatus(source->conn) == PQTRANS_INTRANS;
+    session_unlock(source->session);
+    return in_transaction;
+}
+
+/* For a client with the encoding SQL_ASCII, the server converts nothing. */
+int source_begin_raw(struct source *source)
+{
+    return source_command(source, "SET client_encoding = SQL_ASCII");
+}
+
+/* The rollback of a failed transaction undoes source_begin_raw() too. */
+int source_end_raw(struct source *source, int err)
+{
+    const struct tg_errmsg cause = *source->msg;
+    const int failure = source_command(source, "SET client_encoding = UTF8");
+
+    if (err != 0)
+        *source->msg = cause;
+    return err != 0 ? err : failure;
+}
+
 int source_start_query(struct source *source, const char *text)
 {
     session_lock(source->session);
@@ -636,17 +674,21 @@ void source_print_commands(const PGresult *list)
     buf_close(&printed);
 }
 
-int source_check(struct source *source, bool is_first)
+int source_check_server(struct source *source, bool *server_lacks)
 {
-    int err = source_query(source, "%s", SERVER_COMMANDS);
-    const bool server_lacks = source_text(source, 0)[0] != '\0';
+    const int err = source_query(source, "%s", SERVER_COMMANDS);
+
+    *server_lacks = source_text(source, 0)[0] != '\0';
+    if (*server_lacks)
+        fprintf(stderr, "%s\n", source_text(source, 0));
+    return err;
+}
+
+int source_check_tables(struct source *source, bool server_lacks, bool is_first)
+{
+    const PGresult *list = source->result;
     unsigned permitted = 0, denied = 0;
 
-    if (server_lacks)
-        fprintf(stderr, "%s\n", source_text(source, 0));
-    if (err != 0 || !(server_lacks || is_first) || (err = source_read_tables(source, 0)) != 0)
-        return err;
-    const PGresult *list = source->result;
     for (int i = 0; i < PQntuples(list); i++) {
         if (!PQgetisnull(list, i, LISTED_OBSTACLE))
             continue;

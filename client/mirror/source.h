@@ -144,6 +144,14 @@ void source_append_literal(struct buf *out, const char *text);
 int source_set(struct source *source, const char *name, const char *value);
 int source_query(struct source *source, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Runs statements whose result is not needed, and keeps the last result. */
+int source_command(struct source *source, const char *text);
+bool source_in_transaction(struct source *source);
+/* Between these two calls, statements and results are in the database's encoding, so any name can be
+ * read and used. source_end_raw() keeps the last result. It returns `err` and keeps its message,
+ * unless that is 0. */
+int source_begin_raw(struct source *source);
+int source_end_raw(struct source *source, int err);
 /* Starts a statement, and does not wait for its result. No other query may be in progress. */
 int source_start_query(struct source *source, const char *text);
 /* Whether that statement still runs. */
@@ -157,7 +165,8 @@ uint64_t source_parse_lsn(const char *text); /* 0 if it is malformed */
 /* A position after all commits so far, which the stream will reach soon. */
 int source_current_lsn(struct source *source, uint64_t *lsn);
 
-/* The result has a row for each selected table, or only for `oid` unless that is 0. Locks no table. */
+/* The result has a row for each selected table, or only for `oid` unless that is 0. Locks no table.
+ * Call it through encoding_read_tables(). */
 enum {
     LISTED_OID,
     LISTED_NAME,
@@ -178,9 +187,12 @@ extern const char source_catalog_hash[];
 int source_check_table(const PGresult *list, int row, struct tg_errmsg *msg);
 /* Prints the commands that the tables from source_read_tables() need, each once. */
 void source_print_commands(const PGresult *list);
-/* If the server or the role is not prepared, prints all missing commands and returns TG_INVALID. A
- * first start is also refused if the role may mirror no table, or if --as-null names a key. */
-int source_check(struct source *source, bool is_first);
+/* If the server or the role is not prepared, prints the missing commands and sets *server_lacks. */
+int source_check_server(struct source *source, bool *server_lacks);
+/* Takes the last result, from source_read_tables(). If the server lacks something or the role may mirror
+ * no table, prints the tables' commands and returns TG_INVALID. A first start is also refused if
+ * --as-null names a key. */
+int source_check_tables(struct source *source, bool server_lacks, bool is_first);
 /* Applies `action`, ADD or DROP, to each table that the last result names in its first column. Each
  * gets its own transaction, because holding one lock while waiting for another could deadlock a
  * migration. Continues after an error, and returns the last one; TG_BUSY if only locks timed out. */

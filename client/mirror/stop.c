@@ -235,7 +235,13 @@ int stop_report(struct mirror *m)
                            "FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace "
                            "WHERE c.oid = ANY ('{0%s}')",
                            oids.data);
-    if (err == 0) {
+    if (err ==
+        TG_DATA_QUALITY) { /* a name has no form in UTF-8, so no flag can exclude its table */
+        err = tg_fail(&m->msg, TG_INVALID,
+                      "%u selected %s not mirrored: %.200s%s; follow the warnings", count,
+                      count == 1 ? "table is" : "tables are", names.data,
+                      names.len > 200 ? "..." : "");
+    } else if (err == 0) {
         selection_append_word(&word, source_text(&m->catalog, 0));
         TG_CHECK_MEMORY(buf_cstr(&word) != NULL);
         fprintf(stderr, "--tables %s\n", word.data);

@@ -105,6 +105,47 @@ def test_text_without_a_form_in_utf8_stops_only_its_table(m, encoding):
     assert m.copies("good") == m.copies("words") == 1
 
 
+# What puts the text ~ into a definition, and what takes it out again.
+SPOILED_DEFINITIONS = [
+    ("ALTER TABLE bad ADD w text DEFAULT '~'", "ALTER TABLE bad DROP w"),
+    ('ALTER TABLE bad RENAME v TO "~"', 'ALTER TABLE bad RENAME "~" TO v'),
+    ('ALTER TABLE bad RENAME secret TO "~"', 'ALTER TABLE bad RENAME "~" TO secret'),
+    ("ALTER TYPE mood RENAME VALUE 'a' TO '~'", "ALTER TYPE mood RENAME VALUE '~' TO 'a'"),
+    ("CREATE TABLE parts2 PARTITION OF parts FOR VALUES IN ('~')", "DROP TABLE parts2"),
+    ('ALTER TABLE bad RENAME TO "~"', 'ALTER TABLE "~" RENAME TO bad'),
+]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("encoding", ["SQL_ASCII", "WIN1252"])
+def test_definition_without_a_form_in_utf8_stops_only_its_table(m, encoding):
+    def alter(statement):
+        text = f"convert_from('\\x78{ENCODINGS[encoding][1]}', '{encoding}')"
+        m.source(f"DO $do$ BEGIN EXECUTE replace($${statement}$$, '~', {text}); END $do$")
+
+    use_encoding(m, encoding)
+    m.source(
+        "CREATE TYPE mood AS ENUM ('a'); ALTER TABLE good ADD é text DEFAULT '€'",
+        "CREATE TABLE bad (k int PRIMARY KEY, v mood, secret text); INSERT INTO bad VALUES (1)",
+        "CREATE TABLE parts (k text PRIMARY KEY) PARTITION BY LIST (k)",
+        "CREATE TABLE parts1 PARTITION OF parts FOR VALUES IN ('é')",
+    )
+    m.sync("--as-null", "bad.secret")
+    child = m.start()
+    for spoil, repair in SPOILED_DEFINITIONS:
+        name = "parts" if "parts" in spoil else "x?" if "RENAME TO" in spoil else "bad"
+        alter(spoil)
+        tide.wait_until("it stops", lambda n=name: child.poll() or m.states().get(n) == "skipped")
+        assert child.poll() is None, m.log()
+        assert f"0x{ENCODINGS[encoding][1]} in encoding {encoding}" in reason(m, name)
+        assert f"1 selected table is not mirrored: {name};" in m.run("--once", status=1)
+        assert_others_follow(m)
+        alter(repair)
+        wait_state(m, name.replace("x?", "bad"), "current")
+    m.wait_equal()
+    assert m.copies("good") == 1
+
+
 def test_malformed_text_in_a_utf8_database_is_not_replaced(m):
     m.source("CREATE TABLE bad (k int PRIMARY KEY, v text)")
     m.sync()
