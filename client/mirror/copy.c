@@ -438,7 +438,8 @@ static int finish_copies(struct mirror *m)
     bool has_finished = false;
 
     FOR_EACH_TABLE (table, m) {
-        if (!is_ready(table) || table->staging == NULL || !copy_state_is_exact(table, m->lsn))
+        if (!is_ready(table) || table->may_be_unpublished || table->staging == NULL ||
+            !copy_state_is_exact(table, m->lsn))
             continue;
         int err = staging_prepare(m, table);
         if (err == 0 && table->is_unsaved && (err = position_commit(m)) != 0)

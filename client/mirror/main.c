@@ -353,10 +353,14 @@ static int follow(struct command *command, struct mirror *m)
     if (err == 0)
         err = reconcile_tables(m);
     while (err == 0 && (err = copy_step(m)) == 0) {
-        FOR_EACH_TABLE (table, m)
+        bool is_in_doubt = false;
+
+        FOR_EACH_TABLE (table, m) {
             end = MAX(end, table->altered_lsn);
+            is_in_doubt |= table->may_be_unpublished && mirror_table_follows(table);
+        }
         end = MAX(end, m->received.lsn);
-        if (position_count(m, TABLE_COPYING) > 0 || position_has_repeats(m)) {
+        if (position_count(m, TABLE_COPYING) > 0 || position_has_repeats(m) || is_in_doubt) {
             err = stream_step(m, UINT64_MAX);
         } else if (command->location != NULL) {
             err = cli_export_database(command->client, m->target.db, command->location,

@@ -27,6 +27,9 @@
 #define JSON_LINES     "format: json\r\nread_json_by_line: true\r\n"
 /* A reason for a copy; see layout.h. */
 #define COLUMNS_IN_DOUBT "a change has columns that cannot be told apart"
+/* Why a table is altering; see publication_read_doubtful(). */
+#define PUBLICATION_IN_DOUBT \
+    "it awaits the end of a transaction that drops it or alters its publication"
 
 enum { MIRROR_TABLES_MAX = 1000 }; /* one transaction must be able to load them all */
 
@@ -88,7 +91,8 @@ struct mirror_table {
     uint64_t saved_version;
     bool is_unsaved; /* in more than its version */
     bool is_listed;
-    bool is_declared; /* as incomplete; see freshness.c */
+    bool may_be_unpublished; /* so it cannot be current; see publication_read_doubtful() */
+    bool is_declared;        /* as incomplete; see freshness.c */
     /* The values that --invalid-as-null has replaced since they were last logged, and when that was. */
     uint64_t invalid_count, invalid_logged_ms;
     struct buf relation;           /* its last RELATION message */
@@ -264,7 +268,8 @@ struct mirror_table *position_find(const struct mirror *m, uint32_t oid);
 struct mirror_table *position_add(struct mirror *m, uint32_t oid, const char *name);
 /* A table with a staging table stays TABLE_COPYING if `state` is TABLE_ALTERING or TABLE_CURRENT,
  * which then refer to the staging table. Any other state abandons the copy. A delayed table stays so
- * with TABLE_ALTERING, and must not become TABLE_CURRENT. */
+ * with TABLE_ALTERING, and must not become TABLE_CURRENT. One that may be unpublished becomes
+ * TABLE_ALTERING instead of TABLE_CURRENT. */
 void position_mark(struct mirror_table *table, enum table_state state, const char *reason);
 /* Stops a table after an error that concerns only that table, and logs `reason`, which says what
  * to do. The table keeps its rows, and stop.h says when it is read again.

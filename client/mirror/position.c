@@ -64,9 +64,12 @@ void position_mark(struct mirror_table *table, enum table_state state, const cha
     if (state == TABLE_COPYING && mirror_table_follows(table) && !is_being_dropped)
         log_warn("mirror", "table %s needs a new copy: %s", table->name, reason);
     if (!keeps_copy) {
+        const bool is_in_doubt = state == TABLE_CURRENT && table->may_be_unpublished;
+
         copy_state_reset(table);
-        table->state = state;
-        snprintf(table->reason, sizeof table->reason, "%s", reason);
+        table->state = is_in_doubt ? TABLE_ALTERING : state;
+        snprintf(table->reason, sizeof table->reason, "%s",
+                 is_in_doubt ? PUBLICATION_IN_DOUBT : reason);
     }
     table->failed_hash = table->retry_us = 0;
     table->is_unsaved = true;

@@ -30,6 +30,11 @@ int publication_prepare(struct source *source, uint64_t *version);
  * source_read_tables(), that have no obstacle. TG_CONFLICT unless the publication still has `version`.
  * TG_BUSY if it has done so except for tables that are locked. */
 int publication_follow(struct source *source, uint64_t version, const PGresult *list);
+/* The result has the oids of the tables that a running transaction may have taken out of the
+ * publication, or whose changes it may have restricted. The stream obeys such a transaction from its
+ * commit record on, but the catalog shows it only after any synchronous standby has answered. Nothing
+ * tells every role whether it has written that record. */
+int publication_read_doubtful(struct source *source);
 /* Copies the session's column rules into the comment on the mirror's own publication, if there is one. */
 int publication_save_rules(struct source *source);
 /* Drops the mirror's own publication, if there is one, also if it is no longer used. */

@@ -335,16 +335,42 @@ static int compare_target(struct mirror *m)
     return 0;
 }
 
+/* Marks the tables whose changes the stream may omit although the catalog does not show it yet. Call it
+ * before reading the catalog, which then shows each transaction that this has found ended. */
+static int find_doubtful(struct mirror *m)
+{
+    const int err = publication_read_doubtful(&m->catalog);
+
+    if (err != 0)
+        return err;
+    FOR_EACH_TABLE (table, m)
+        table->may_be_unpublished = false;
+    for (int i = 0; i < PQntuples(m->catalog.result); i++) {
+        struct mirror_table *table = position_find(m, source_uint32(m->catalog.result, i, 0));
+
+        if (table == NULL)
+            continue;
+        table->may_be_unpublished = true;
+        if (table->state == TABLE_CURRENT) {
+            log_info("mirror", "table %s is not current: " PUBLICATION_IN_DOUBT, table->name);
+            position_mark(table, TABLE_ALTERING, PUBLICATION_IN_DOUBT);
+        }
+    }
+    return 0;
+}
+
 int reconcile_tables(struct mirror *m)
 {
     char hash[sizeof m->catalog_hash];
-    int err = source_query(&m->catalog,
+    int err = find_doubtful(m);
+
+    if (err == 0)
+        err = source_query(&m->catalog,
                            "SELECT %s, pg_try_advisory_xact_lock_shared(" LOCK_WANTED
                            "), pg_current_wal_lsn(), "
                            "(SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots "
                            "WHERE slot_name = '%s')",
                            source_catalog_hash, m->settings[SETTING_SLOT]);
-
     if (err != 0)
         return err;
     if (!m->is_brief && !source_bool(&m->catalog, 1))

@@ -391,3 +391,57 @@ def test_new_source_overwrites_matching_tables(postgres, cluster):
         assert {name for name, _ in table_ids(m).items() - before.items()} == {"other"}
         assert re.findall(r"table (\w+) was replaced", m.log()) == ["other"]
         assert len(m.target("SELECT oid FROM _mirror")) == 5
+
+
+# What is published, a statement that then withholds the table's updates, and the one that undoes it.
+WITHHOLDING = {
+    "table": ("TABLE t", "DROP TABLE t", "ADD TABLE t"),
+    "schema": ("TABLES IN SCHEMA public", "DROP TABLES IN SCHEMA public", "ADD TABLE t"),
+    "options": (
+        "ALL TABLES",
+        "SET (publish = 'insert')",
+        "SET (publish = 'insert, update, delete, truncate')",
+    ),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", WITHHOLDING)
+def test_publication_that_is_altered_before_that_is_visible(postgres, node, kind):
+    published, withhold, undo = WITHHOLDING[kind]
+    settings = {"synchronous_standby_names": "absent", "synchronous_commit": "local"}
+    waiting = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+    with (
+        ThreadPoolExecutor() as pool,
+        contextlib.closing(Postgres(postgres.version, **settings)) as server,
+        contextlib.closing(Mirrored(server, node)) as m,
+    ):
+        m.source(TABLE, f"CREATE PUBLICATION p FOR {published}")
+        m.sync("--publication", "p")
+        child = m.start()
+        commit = pool.submit(
+            m.source,
+            "BEGIN; SET LOCAL synchronous_commit = on; "
+            f"SAVEPOINT s; ALTER PUBLICATION p {withhold}; RELEASE s; COMMIT",
+        )
+        tide.wait_until("the commit waits", lambda: m.source(f"SELECT 1 {waiting}"))
+        [(lsn,)] = m.source("UPDATE t SET n = 0 WHERE k = 1 RETURNING pg_current_wal_insert_lsn()")
+        passed = f"SELECT 1 FROM pg_replication_slots WHERE confirmed_flush_lsn > '{lsn}'"
+        tide.wait_until("the slot passes the update", lambda: m.source(passed))
+        assert m.target("SELECT k FROM t WHERE n = 0") == []
+        assert m.states()["t"] == "altering"
+        child.kill()
+        child.wait()
+        m.source(f"SELECT pg_cancel_backend(pid) {waiting}")
+        commit.result()
+        m.source(f"ALTER PUBLICATION p {undo}")
+        m.sync()
+
+        copies = m.copies("t")
+        with server.connect(m.db) as administrator:
+            m.start()
+            administrator.execute("BEGIN; ALTER PUBLICATION p RENAME TO q")
+            tide.wait_until("it is in doubt", lambda: m.states()["t"] == "altering")
+            administrator.execute("ROLLBACK")
+        tide.wait_until("it is current again", lambda: m.states()["t"] == "current")
+        assert m.copies("t") == copies
