@@ -3,11 +3,15 @@
 #include "client/mirror/spool.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
+
+enum { BLOCK_BYTES = 4096 }; /* no two extents share a block, so that each can be freed */
 
 /* Not /tmp, which is often in memory. */
 static const char *directory(void)
@@ -47,17 +51,33 @@ int spool_spill(struct spool *spool, FILE **file, struct tg_errmsg *msg)
         *file = fdopen(fd, "w+");
         TG_CHECK_MEMORY(*file != NULL);
     }
-    buf_append_u64le(&spool->extents, (uint64_t)ftello(*file));
+    const off_t offset = roundup(ftello(*file), BLOCK_BYTES);
+    spool->fd = fileno(*file);
+    buf_append_u64le(&spool->extents, (uint64_t)offset);
     buf_append_u64le(&spool->extents, spool->tail.len);
     TG_CHECK_MEMORY(spool->extents.err == 0);
-    if (fwrite(spool->tail.data, spool->tail.len, 1, *file) != 1 || fflush(*file) != 0)
+    if (fseeko(*file, offset, SEEK_SET) != 0 ||
+        fwrite(spool->tail.data, spool->tail.len, 1, *file) != 1 || fflush(*file) != 0)
         return fail(msg);
     buf_close(&spool->tail);
     return 0;
 }
 
+/* Tables that are delayed in turns can keep the file open without end. If its file system cannot free a
+ * range, the space is freed when the file is closed. */
 void spool_clear(struct spool *spool)
 {
+    struct cursor extents;
+
+    cursor_init(&extents, spool->extents.data, spool->extents.len);
+    while (cursor_left(&extents) > 0) {
+        const off_t offset = (off_t)cursor_u64le(&extents);
+        const off_t len = (off_t)cursor_u64le(&extents);
+
+        if (fallocate(spool->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset,
+                      roundup(len, BLOCK_BYTES)) != 0)
+            break;
+    }
     buf_close(&spool->extents);
     buf_close(&spool->tail);
 }

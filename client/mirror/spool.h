@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The messages of one table in a batch. Older ones may be in a temporary file that all spools share. */
+/* The messages that one table has yet to load. Older ones may be in a temporary file that all spools share. */
 #ifndef TG_CLIENT_MIRROR_SPOOL_H
 #define TG_CLIENT_MIRROR_SPOOL_H
 
@@ -11,6 +11,7 @@
 struct spool {
     struct buf extents; /* offset and length in the file */
     struct buf tail;    /* length and bytes of each message */
+    int fd;             /* of the file, which stays open while there are extents */
 };
 
 struct spool_reader {
@@ -24,7 +25,7 @@ struct spool_reader {
 void spool_add(struct spool *spool, struct slice message);
 /* Moves the messages from memory to *file. If that is NULL, creates it without a name. Errors: TG_IO. */
 int spool_spill(struct spool *spool, FILE **file, struct tg_errmsg *msg);
-void spool_clear(struct spool *spool); /* frees its memory */
+void spool_clear(struct spool *spool); /* frees its memory, and its space in the file */
 
 /* The reader is zeroed, or was used before. */
 void spool_rewind(struct spool_reader *reader, const struct spool *spool, FILE *file);
