@@ -98,7 +98,7 @@ struct mirror_table {
     struct buf relation;           /* its last RELATION message */
     uint32_t relation_serial;      /* counts those messages */
     struct layout_history layouts; /* as of the position */
-    /* The stream has introduced a partition that only `earlier` has. That may have been attached again
+    /* The stream may have rows of a partition that only `earlier` has. That may have been attached again
      * with other bounds before it was removed, so all rows are checked against the known bounds. */
     bool has_written_removed;
     struct table_changes changes;
@@ -243,7 +243,8 @@ static inline uint64_t mirror_now_ms(void)
     return clock_monotonic_ms(clock_system());
 }
 
-/* Whether a statement that renames or drops the table, or deletes its rows, must wait for a refusal. */
+/* Whether a statement that renames or drops the table, or deletes its rows, must wait, because the table
+ * is delayed or a refused statement is not to be repeated yet. */
 static inline bool mirror_table_awaits_repeat(const struct mirror_table *table)
 {
     return mirror_table_is_delayed(table) || mirror_now_ms() < table->repeat_ms;

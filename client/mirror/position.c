@@ -16,8 +16,9 @@ enum { VISIBLE_POLLS = 600, VISIBLE_POLL_US = 50000 };
 static const char *const STATES[] = {"copying", "skipped", "altering", "current", "removed"};
 /* Replaces "altering" for a delayed table. Release 0.3 copies a table whose state it does not know. */
 static const char DELAYED[] = "delayed";
-/* Is saved in place of a table's `earlier` while its columns are unconfirmed. What could confirm them is
- * not saved, so the next attempt copies the table. */
+/* Is saved in place of a table's `earlier` while its columns are unconfirmed; see layout.h. What could
+ * confirm them is not saved, so the next attempt copies the table. Also replaces "altering", so that
+ * release 0.3 copies the table too. */
 static const char UNCONFIRMED[] = "unconfirmed";
 /* The columns that release 0.3 lacks. */
 #define ADDED_COLUMNS \
@@ -249,8 +250,8 @@ static bool read_row(void *data, const struct json_value *row)
         return true;
     }
     const bool is_delayed = strcmp(state, DELAYED) == 0;
-    const bool is_altering =
-        table->id != 0 && (is_delayed || strcmp(state, STATES[TABLE_ALTERING]) == 0);
+    const bool is_altering = table->id != 0 && (is_delayed || strcmp(state, UNCONFIRMED) == 0 ||
+                                                strcmp(state, STATES[TABLE_ALTERING]) == 0);
     if (strcmp(state, STATES[TABLE_SKIPPED]) == 0) {
         position_mark(table, TABLE_SKIPPED, reason);
         table->failed_hash = client_json_uint(row, "failed_hash");
@@ -390,8 +391,11 @@ static void print_database(const struct mirror *m, struct buf *out)
 
 static const char *state_name(const struct mirror_table *table)
 {
-    return table->state == TABLE_ALTERING && mirror_table_is_delayed(table) ? DELAYED
-                                                                            : STATES[table->state];
+    if (table->state == TABLE_ALTERING && mirror_table_is_delayed(table))
+        return DELAYED;
+    if (table->state == TABLE_ALTERING && table->layouts.assumed_count > 0)
+        return UNCONFIRMED;
+    return STATES[table->state];
 }
 
 static int print_rows(void *data, struct buf *out, uint64_t *rows)

@@ -17,7 +17,7 @@
 #include "client/mirror/stop.h"
 #include "common/base/log.h"
 
-enum { LOCKED_RETRY_MS = 3000 };
+enum { LOCKED_RETRY_MS = 3000, REFUSED_RETRY_MS = 10000 };
 
 static bool owns_name(const struct mirror_table *table)
 {
@@ -25,8 +25,8 @@ static bool owns_name(const struct mirror_table *table)
 }
 
 /* Handles an error of DROP TABLE or RENAME. A refused statement is repeated while the table goes on
- * following. After a lasting refusal the table stops under its old name, and the next look at the
- * catalog repeats the statement. */
+ * following. After a lasting refusal the table stops under its old name, and each look at the
+ * catalog repeats the statement. Such a look is scheduled, since the catalog may never change again. */
 static int fail_to_leave(struct mirror *m, struct mirror_table *table, int err)
 {
     const bool has_stopped = err == TG_REFUSED && table->state == TABLE_SKIPPED;
@@ -36,6 +36,8 @@ static int fail_to_leave(struct mirror *m, struct mirror_table *table, int err)
     table->is_leaving = false;
     table->altered_lsn = 0;
     stop_skip(m, table, m->msg.text);
+    if (m->next_look_ms == 0)
+        m->next_look_ms = mirror_now_ms() + REFUSED_RETRY_MS;
     return 0;
 }
 

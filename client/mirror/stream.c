@@ -275,8 +275,8 @@ static int load_batch(struct mirror *m)
     return 0;
 }
 
-/* Keeps what the table's load has learned of its columns. Marks the table for a copy if the stream is at
- * `lsn`, past the alteration, and has not confirmed them. */
+/* Keeps the layout history of the table's load. Marks the table for a copy if it has changes whose columns
+ * are still unconfirmed although `lsn`, the end of the batch, is past the alteration. */
 static void follow_layouts(struct mirror_table *table, uint64_t lsn)
 {
     if (has_load(table)) {
@@ -407,6 +407,9 @@ static int replay_delayed(struct mirror *m)
         position_clear_changes(table);
         if (mirror_table_is_delayed(table) && confirmed > table->delayed_lsn)
             position_mark(table, TABLE_COPYING, "the slot has passed the changes that it lacks");
+        /* The stream introduces a partition only once, perhaps before this table's delayed_lsn. */
+        table->has_written_removed |=
+            table->delayed_lsn > batch.lsn && partitions_are_leaving(table);
     }
     while (err == 0 && batch.lsn < batch.end) {
         batch.has_spilled = false;

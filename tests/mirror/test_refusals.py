@@ -2,6 +2,7 @@
 """While Tidegate refuses a load or a statement for one table, the other tables follow."""
 
 import contextlib
+from pathlib import Path
 
 import pytest
 
@@ -86,6 +87,49 @@ def test_delayed_tables_outlast_a_kill_and_an_outage(m, proxy):
     assert_recovers_without_a_copy(m)
 
 
+def spilled_bytes(child):
+    """The disk space of the mirror's spill file, which has no name."""
+    links = Path(f"/proc/{child.pid}/fd").iterdir()
+    with contextlib.suppress(FileNotFoundError):  # it has closed a connection meanwhile
+        return sum(
+            link.stat().st_blocks * 512
+            for link in links
+            if link.readlink().name.startswith("tidegate-mirror-")
+        )
+
+
+def test_delayed_table_does_not_keep_the_spilled_changes_of_others(m, proxy):
+    """Tables that are delayed in turns keep the spill file open for any length of time."""
+    with proxy.refuse(LOADS_OF_BAD):
+        write_beside(m, "INSERT INTO bad VALUES (11)")
+        write_beside(m, "INSERT INTO log SELECT generate_series(1, 350), repeat('x', 100000)")
+        write_beside(m)
+        size = tide.wait_until("it has a spill file", lambda: spilled_bytes(m.children[0]))
+        assert size < 1 << 20
+    assert_recovers_without_a_copy(m)
+
+
+def test_removed_partition_of_a_table_that_was_delayed_after_another(m, proxy):
+    """After the kill, the stream introduces the partition before the changes that `bad` lacks."""
+    slow = "INSERT INTO log VALUES (0, repeat('x', 200000))"  # ends its batch
+    with proxy.refuse(b'"v":"refused"'):
+        write_beside(m, "INSERT INTO log VALUES (1, 'refused')")
+        m.children[0].kill()
+        m.source(
+            "ALTER TABLE bad DETACH PARTITION old",
+            "ALTER TABLE bad ATTACH PARTITION old FOR VALUES FROM (-10) TO (10)",
+            *("INSERT INTO bad VALUES (2)", slow),
+            *("INSERT INTO bad VALUES (3, 'refused')", slow),
+            "INSERT INTO bad VALUES (-5); INSERT INTO good VALUES (100)",
+            "DROP TABLE old",
+        )
+        m.use_proxy(rate=400_000)
+        child = m.start(addresses=proxy.address)
+        tide.wait_until("the row arrives", lambda: [100] in m.target("SELECT k FROM good"))
+        child.kill()
+    assert m.sync() == {"bad"}
+
+
 @pytest.mark.parametrize("flag", ["--once", "--verify"])
 def test_brief_mirror_waits_for_a_delayed_table(m, proxy, flag):
     m.children[0].kill()
@@ -161,3 +205,15 @@ def test_lasting_refusal_stops_the_table_and_frees_the_slot(m, proxy, monkeypatc
             lambda: m.source(f"SELECT 1 FROM pg_replication_slots WHERE {passed}"),
         )
     assert m.sync("--retry", "bad") == {"bad"}
+
+
+@pytest.mark.slow
+def test_lasting_refusal_of_a_rename_ends_by_itself(m, proxy, monkeypatch):
+    monkeypatch.setenv("TIDEGATE_TEST_MIRROR_LASTING_MS", "0")
+    restart(m, proxy)
+    with proxy.refuse(b"RENAME TO"):
+        m.source("ALTER TABLE bad RENAME TO better")
+        tide.wait_until("it stops", lambda: m.states()["bad"] == "skipped", seconds=180)
+        write_beside(m)
+        write_beside(m)
+    m.wait_equal()
