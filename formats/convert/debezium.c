@@ -12,12 +12,12 @@
 #include "common/base/utf8.h"
 #include "common/types/type_binary.h"
 #include "common/types/type_tree.h"
+#include "formats/convert/big_number.h"
 #include "sql/expr/civil_time.h"
 
 enum {
-    DIGITS_MAX = 1000, /* of a decimal, and its scale; as in PostgreSQL's numeric(p, s) */
     DEPTH_MAX = 8,
-    VALUE_BYTES_MAX = 2 * STRING_BYTES_MAX, /* one byte of a decimal can become DIGITS_MAX */
+    VALUE_BYTES_MAX = 2 * STRING_BYTES_MAX, /* one byte of a decimal can become 1,000 digits */
     SCHEMA_MEMBERS_MAX = 32                 /* bounds the lookups for each value */
 };
 
@@ -103,34 +103,11 @@ static bool decode_bytes(struct decoder *d, const struct json_value *value)
 static const char *put_number(struct decoder *d, const struct json_value *value, int64_t scale,
                               bool is_bits)
 {
-    uint8_t digits[DIGITS_MAX]; /* the lowest first */
-    int64_t count = 0;
-
     if (!decode_bytes(d, value) || (d->scratch.len == 0 && !is_bits))
         return MISMATCH;
-    const struct slice bytes = buf_slice(&d->scratch);
-    const bool is_negative = !is_bits && bytes.data[0] >= 0x80;
-    for (size_t i = 0; i < bytes.len; i++) {
-        unsigned carry = bytes.data[is_bits ? bytes.len - 1 - i : i];
-
-        if (is_negative)
-            carry = 255 - carry + (i + 1 == bytes.len);
-        for (int64_t at = 0; at < count; at++, carry /= 10) {
-            carry += digits[at] * 256u;
-            digits[at] = (uint8_t)(carry % 10);
-        }
-        for (; carry > 0 && count < DIGITS_MAX; carry /= 10)
-            digits[count++] = (uint8_t)(carry % 10);
-        if (carry > 0 || scale > DIGITS_MAX || scale < -DIGITS_MAX)
-            return "has too many digits; set Debezium's decimal.handling.mode=string";
-    }
-    buf_append_str(d->out, is_negative ? "-" : "");
-    for (int64_t at = MAX(count > 0 ? count - 1 : scale, scale); at >= MIN(scale, 0); at--) {
-        buf_append_u8(d->out, (uint8_t)('0' + (at >= 0 && at < count ? digits[at] : 0)));
-        if (at == scale && scale > 0)
-            buf_append_u8(d->out, '.');
-    }
-    return NULL;
+    return big_number_print(buf_slice(&d->scratch), scale, is_bits, d->out)
+               ? NULL
+               : "has too many digits; set Debezium's decimal.handling.mode=string";
 }
 
 static const char *put_decimal(struct decoder *d, const struct json_value *value,

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decodes Avro's binary encoding into JSON. See "Avro" in docs/guide/routine-load.md for the result. Pure. */
+#ifndef TG_FORMATS_CONVERT_AVRO_DATUM_H
+#define TG_FORMATS_CONVERT_AVRO_DATUM_H
+
+#include "formats/convert/avro_schema.h"
+
+/* A datum of n bytes may become AVRO_JSON_BYTES_BASE + n × AVRO_JSON_BYTES_PER_BYTE bytes of JSON, and at
+ * most as much as a JSON message. The factor allows for a null in a field with a long name. */
+enum {
+    AVRO_JSON_BYTES_BASE = 4096,
+    AVRO_JSON_BYTES_PER_BYTE = 256,
+    AVRO_JSON_BYTES_MAX = 32 * 1024 * 1024
+};
+
+/* Appends one compact JSON value, and sets *description to the one of schema->descriptions that fits it.
+ * The datum is always read with the schema that wrote it. As in Confluent's serializers, a datum whose
+ * whole schema is `bytes` has no length.
+ *
+ * Errors: TG_SYNTAX if the bytes are not exactly one datum of the schema, TG_LIMIT if it is too large or
+ * too deep, and TG_NOMEM, which sets no message. `out` then has partial text. */
+int avro_datum_decode(const struct avro_schema *schema, struct slice datum, struct buf *out,
+                      const struct json_value **description, struct tg_errmsg *msg);
+
+#endif
