@@ -37,6 +37,15 @@ def kafka(tmp_path_factory):
 
 
 @pytest.fixture
+def registry():
+    """A running schema_registry.Registry."""
+    import schema_registry  # only `scripts/setup sources` installs its client
+
+    with contextlib.closing(schema_registry.Registry()) as server:
+        yield server
+
+
+@pytest.fixture
 def mariadb(tmp_path_factory):
     """A running mariadb_server.Mariadb. `make test` lacks the server, so mark the test as slow."""
     if mariadb_server.PROGRAM is None:

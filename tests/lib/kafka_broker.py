@@ -20,6 +20,25 @@ def write_properties(path, properties):
     return path
 
 
+def create_certificates(folder):
+    """Makes ca.crt, and node.crt and node.key for this machine. `keystore` has the last two."""
+    tide.run("tidegate", "cert", "create-ca", "--dir", folder)
+    tide.run(
+        "tidegate",
+        "cert",
+        "create-node",
+        "--dir",
+        folder,
+        "--name",
+        "node",
+        "127.0.0.1",
+        "localhost",
+    )
+    pem = [(folder / name).read_text() for name in ("node.key", "node.crt")]
+    (folder / "keystore").write_text("".join(pem))
+    return folder
+
+
 class Broker:
     """Keeps its files in `folder`. start() also restarts it, on the same port, after kill()."""
 
