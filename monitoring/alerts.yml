@@ -303,13 +303,26 @@ groups:
           runbook: docs/operate/monitoring.md#tidegateroutineloadretrying
 
       - alert: TidegateRoutineLoadLosingValues
-        expr: >
-          increase(tidegate_routine_load_changed_values_total[1h]) > 0
-          or increase(tidegate_routine_load_unknown_fields_total[1h]) > 0
+        expr: tidegate_routine_load_losing_values == 1
         labels: {severity: warning}
         annotations:
-          summary: A Routine Load changes values or ignores unknown fields.
+          summary: A Routine Load rejects or skips messages, changes values or ignores unknown fields.
           runbook: docs/operate/monitoring.md#tidegateroutineloadlosingvalues
+
+      - alert: TidegateRoutineLoadPathsUnmatched
+        expr: tidegate_routine_load_unmatched_paths > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A path of a Routine Load has stopped matching, so its column gets no values.
+          runbook: docs/operate/monitoring.md#tidegateroutineloadpathsunmatched
+
+      - alert: TidegateRoutineLoadNewSnapshot
+        expr: tidegate_routine_load_new_snapshot == 1
+        labels: {severity: warning}
+        annotations:
+          summary: After a new snapshot of Debezium, a table may have rows that its source has deleted.
+          runbook: docs/operate/monitoring.md#tidegateroutineloadnewsnapshot
 
       - alert: TidegateRoutineLoadLagging
         expr: tidegate_routine_load_lag > 1000000

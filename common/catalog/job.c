@@ -7,6 +7,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/base/utf8.h"
 
 static bool has_url(void *record)
 {
@@ -121,7 +122,34 @@ void job_counts_add(struct job_counts *sum, const struct job_counts *counts)
     sum->filtered += counts->filtered;
     sum->changed += counts->changed;
     sum->unselected += counts->unselected;
+    sum->skipped += counts->skipped;
     sum->bytes += counts->bytes;
+}
+
+void job_print_unmatched_paths(const struct job *job, struct buf *out)
+{
+    enum { PATHS_LISTED = 8, PATH_BYTES_SHOWN = 128 };
+    const char *text = properties_get(&job->targets[0].headers, "jsonpaths");
+    const uint32_t count = message_summary_count_unmatched(&job->summary);
+    const struct json_value *element;
+    struct json_iter paths;
+    struct json_doc *doc;
+    uint32_t listed = 0;
+
+    if (count == 0 || text == NULL || json_doc_parse(text, strlen(text), NULL, &doc, NULL) != 0)
+        return;
+    json_iter_init(&paths, json_doc_root(doc));
+    for (uint32_t i = 0; listed < PATHS_LISTED && json_iter_element(&paths, &element); i++) {
+        const struct slice path = json_value_text(element);
+
+        if (!message_summary_is_unmatched(&job->summary, i))
+            continue;
+        buf_append_str(out, listed++ > 0 ? ", " : "");
+        buf_append(out, path.data, utf8_prefix_len(path.data, path.len, PATH_BYTES_SHOWN));
+    }
+    if (count > listed)
+        buf_printf(out, " and %u more", count - listed);
+    json_doc_close(doc);
 }
 
 bool job_property_is_secret(const char *name)

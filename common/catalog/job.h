@@ -5,6 +5,7 @@
 
 #include "common/base/err.h"
 #include "common/catalog/freshness.h"
+#include "common/catalog/message_summary.h"
 #include "common/catalog/properties.h"
 
 enum {
@@ -58,23 +59,25 @@ RECORD_DECLARE(job_cursor, JOB_CURSOR_FIELDS);
     F(SINCE(3, RECORD(job_fingerprint)), spare)
 RECORD_DECLARE(job_range, JOB_RANGE_FIELDS);
 
-#define JOB_COUNTS_FIELDS(F)                                                         \
-    F(UINT(uint64_t), loaded)                                                        \
-    F(UINT(uint64_t), filtered)                                                      \
-    F(UINT(uint64_t), unselected)                                                    \
-    F(UINT(uint64_t), bytes)                                                         \
-    F(SINCE(2, UINT(uint64_t)), changed) /* values, not rows */                      \
-    F(SINCE(3, UINT(uint64_t)), unknown) /* values whose JSON keys match no field */ \
-    F(SINCE(3, CHARS(UNKNOWN_NAMES_BYTES)), unknown_names) /* the latest, separated by commas */
+#define JOB_COUNTS_FIELDS(F)                                                                     \
+    F(UINT(uint64_t), loaded)                                                                    \
+    F(UINT(uint64_t), filtered)                                                                  \
+    F(UINT(uint64_t), unselected)                                                                \
+    F(UINT(uint64_t), bytes)                                                                     \
+    F(SINCE(2, UINT(uint64_t)), changed) /* values, not rows */                                  \
+    F(SINCE(3, UINT(uint64_t)), unknown) /* values whose JSON keys match no field */             \
+    F(SINCE(3, CHARS(UNKNOWN_NAMES_BYTES)), unknown_names) /* the latest, separated by commas */ \
+    F(SINCE(4, UINT(uint64_t)), skipped) /* tombstones and empty messages; part of `unselected` */
 RECORD_DECLARE(job_counts, JOB_COUNTS_FIELDS);
 
 /* Progress that a log entry adds to a job. */
-#define JOB_BATCH_FIELDS(F)                                          \
-    F(UINT(uint64_t), job)                                           \
-    F(UINT(uint64_t), generation)                                    \
-    F(LIST(RECORD(job_range), range_count, JOB_CURSORS_MAX), ranges) \
-    F(RECORD(job_counts), counts)                                    \
-    F(TEXT(JOB_ERROR_URL_BYTES), error_url) /* NULL unless rows were filtered */
+#define JOB_BATCH_FIELDS(F)                                                      \
+    F(UINT(uint64_t), job)                                                       \
+    F(UINT(uint64_t), generation)                                                \
+    F(LIST(RECORD(job_range), range_count, JOB_CURSORS_MAX), ranges)             \
+    F(RECORD(job_counts), counts)                                                \
+    F(TEXT(JOB_ERROR_URL_BYTES), error_url) /* NULL unless rows were filtered */ \
+    F(SINCE(4, RECORD(message_summary)), summary)
 RECORD_DECLARE(job_batch, JOB_BATCH_FIELDS);
 
 #define JOB_PATH_FIELDS(F) F(TEXT(JOB_URL_BYTES_MAX), url) /* as written; never NULL */
@@ -179,15 +182,24 @@ RECORD_DECLARE(job_export, JOB_EXPORT_FIELDS);
     F(SINCE(2, RECORD(job_export)), lake)      /* of an export */                                  \
     F(SINCE(3, UINT(version_t)), last_version) /* that a Routine Load committed; 0 if unknown */   \
     F(SINCE(3, UINT(version_t)), failed_at)    /* the table's, if a round has paused the export */ \
-    F(SINCE(3, UINT(uint64_t)), lossy_us) /* of the last batch with changed or unknown values */   \
+    F(SINCE(3, UINT(uint64_t)), lossy_us)      /* of the last batch that lost any data */          \
     /* Of a database export, at the times of lake.round and lake.set. No command has them. */      \
     F(SINCE(4, RECORD(stale_tables)), stale_in_round)                                              \
-    F(SINCE(4, RECORD(stale_tables)), stale_in_set)
+    F(SINCE(4, RECORD(stale_tables)), stale_in_set)                                                \
+    /* Routine Load. */                                                                            \
+    F(SINCE(4, RECORD(job_counts)), recent_losses) /* of lossy batches, while job_is_lossy */      \
+    F(SINCE(4, RECORD(message_summary)), summary)
 RECORD_DECLARE(job, JOB_FIELDS);
 
 static inline bool job_has_ended(const struct job *job)
 {
     return job->state >= JOB_STOPPED;
+}
+
+/* Whether a Routine Load has lost values, rows or messages in the hour before the Unix time. */
+static inline bool job_is_lossy(const struct job *job, uint64_t now_us)
+{
+    return job->lossy_us != 0 && now_us < job->lossy_us + UINT64_C(3600) * 1000000;
 }
 
 #define REJECTED_COLUMNS \
@@ -227,6 +239,8 @@ void job_clear_stale(struct job *job);
 /* True for a Routine Load of change events. */
 bool job_has_envelope(const struct job *job);
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts);
+/* Appends the first few paths of jsonpaths that have stopped matching, separated by commas. */
+void job_print_unmatched_paths(const struct job *job, struct buf *out);
 /* True for every source property that is not known to be harmless. Apply removes these from a
  * finished job, so a change to the list of this function needs a new feature level. */
 bool job_property_is_secret(const char *name);

@@ -49,6 +49,8 @@ enum feature {
     FEATURE_EXPIRED_PRECOMMITS = 4,
     /* A rebucketing waits for a checkpoint before it holds loads back. */
     FEATURE_REBUCKET_WAITING = 4,
+    /* A Routine Load records its bad rows and skipped messages as losses, and summarizes its messages. */
+    FEATURE_JOB_LOSSES = 4,
 };
 
 /* Whether a cluster at `level` has the feature. A participant passes the level from a response of

@@ -95,7 +95,9 @@ RECORD_DECLARE(export_name, EXPORT_NAME_FIELDS);
     F(ADDED(LIST(RECORD(export_name), name_count, TASK_OBJECTS_MAX)), names) /* with `set` */     \
     /* Export: what the versions up to this one have deleted must leave the files now. */         \
     F(ADDED(UINT(version_t)), erase_until)                                                        \
-    F(ADDED(BOOL), has_erasure_deadline)
+    F(ADDED(BOOL), has_erasure_deadline)                                                          \
+    /* Routine Load: the job can store a batch's `summary` and `counts.skipped`. */               \
+    F(ADDED(BOOL), takes_summary)
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {

@@ -596,6 +596,20 @@ static int check_key(struct decoder *d, const struct debezium_message *message,
     return 0;
 }
 
+/* Identifies the snapshot of an event with the operation 'r'. A connector reads a snapshot at one
+ * position of the source's log, which SQL Server's calls `commit_lsn` and Oracle's `scn`. The time
+ * would not do, since it can differ within a snapshot. An incremental snapshot gets 0: it runs
+ * beside the changes, and so misses no delete. */
+static uint64_t identify_snapshot(int64_t position, const struct json_value *source)
+{
+    const struct slice lsn = json_value_text(member(source, "commit_lsn"));
+    const struct slice other = lsn.len > 0 ? lsn : json_value_text(member(source, "scn"));
+
+    if (member_is(source, "snapshot", "incremental"))
+        return 0;
+    return (other.len > 0 ? checksum64(other.data, other.len) : (uint64_t)position) << 1 | 1;
+}
+
 /* Call it after the row is appended. PostgreSQL's connector has `lsn`, and MySQL's `pos`. */
 static void set_origin(struct decoder *d, uint8_t op, const struct json_value *source)
 {
@@ -613,6 +627,8 @@ static void set_origin(struct decoder *d, uint8_t op, const struct json_value *s
     for (size_t i = 0; i < name.len; i++)
         number = name.data[i] >= '0' && name.data[i] <= '9' ? number * 10 + name.data[i] - '0' : 0;
     origin->position |= (int64_t)(number << 40 & INT64_MAX);
+    if (op == 'r')
+        d->event.snapshot_id = identify_snapshot(origin->position, source);
 }
 
 static int put_event(struct decoder *d, const struct debezium_message *message)

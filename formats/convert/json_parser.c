@@ -27,10 +27,11 @@ struct json_parser {
     size_t capacity;
     size_t len;
     size_t from;
-    size_t cut;          /* start of the text that was handed over, or 0 */
-    size_t message_left; /* see frame_next */
-    struct slice key;    /* likewise; zeroed once it is parsed into key_doc */
-    size_t line_left;    /* the rest of a line that has several objects */
+    size_t cut;                /* start of the text that was handed over, or 0 */
+    size_t message_left;       /* see frame_next */
+    struct slice key;          /* likewise; zeroed once it is parsed into key_doc */
+    struct frame_header frame; /* of the current change event */
+    size_t line_left;          /* the rest of a line that has several objects */
     bool at_start;
     bool broken;
     bool skipping;    /* inside an oversized line */
@@ -205,6 +206,7 @@ static int add_event(struct json_parser *p, struct slice line)
     struct tg_errmsg reason;
 
     if (p->key.data != NULL) { /* once for a message, which may have millions of documents */
+        p->frame = frame_header_at(p->key.data - FRAME_HEADER_BYTES);
         json_doc_close(p->key_doc);
         p->key_doc = NULL;
         if (p->key.len > 0 &&
@@ -222,6 +224,8 @@ static int add_event(struct json_parser *p, struct slice line)
     if (err != 0 ||
         (err = json_doc_parse(p->event.data, p->event.len, p->pool, &p->doc, NULL)) != 0)
         return err;
+    message_summary_add_event(json_rows_summary(p->rows), p->frame.timestamp_ms, p->frame.offset,
+                              event.snapshot_id);
     if (event.origin.op != 0)
         return json_rows_add_event(p->rows, json_value_at(json_doc_root(p->doc), 0), line, event);
     p->in_array = true;
@@ -448,12 +452,22 @@ static int add_first_document(struct json_parser *p, struct slice text, size_t *
     return add_parsed(p, slice_of(text.data, *used), err, &reason);
 }
 
+/* Like frame_next, and counts a new message. */
+static bool continue_message(struct json_parser *p)
+{
+    if (p->message_left > 0)
+        return true;
+    if (!frame_next(p->data, p->len, &p->from, &p->message_left, &p->key))
+        return false;
+    json_rows_summary(p->rows)->messages++;
+    return true;
+}
+
 static int split_messages(struct json_parser *p)
 {
     int err = 0;
 
-    while (err == 0 && !json_rows_full(p->rows) && !p->in_array &&
-           frame_next(p->data, p->len, &p->from, &p->message_left, &p->key)) {
+    while (err == 0 && !json_rows_full(p->rows) && !p->in_array && continue_message(p)) {
         size_t used;
 
         for (; p->message_left > 0 && is_blank(p->data[p->from]); p->message_left--)

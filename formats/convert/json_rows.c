@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/memory_account.h"
@@ -75,6 +76,9 @@ struct json_rows {
     uint32_t unknown; /* see field_rows */
     char unknown_names[UNKNOWN_NAMES_BYTES];
     uint16_t ignored_slots[FLAT_KEYS_MAX]; /* per key of `flat` that matches no field */
+    struct message_summary summary;        /* of the batch; json_rows_export sets its ages */
+    /* Per path: 1 + summary.messages at its last match in the batch, or 0. */
+    uint64_t *matched_at;
 };
 
 static uint32_t hash_name(const uint8_t *name, size_t len)
@@ -178,6 +182,9 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
     r->pool = json_pool_open();
     r->seen = tg_must_calloc(r->columns, sizeof *r->seen);
     r->name_len = tg_must_calloc(r->columns, sizeof *r->name_len);
+    r->summary.path_count = options->jsonpaths.count;
+    r->summary.path_ages = tg_must_calloc(r->summary.path_count + 1, sizeof *r->summary.path_ages);
+    r->matched_at = tg_must_calloc(r->summary.path_count + 1, sizeof *r->matched_at);
     r->slots = tg_must_calloc((size_t)r->slot_mask + 1, sizeof *r->slots);
     /* A load of a few rows touches little of these arrays, and must not be refused for them. */
     enum { FEW_ROWS_BYTES = 32 * 1024 };
@@ -216,6 +223,9 @@ void json_rows_clear(struct json_rows *rows)
     buf_clear(&rows->changes);
     buf_clear(&rows->events);
     rows->text.len = rows->text_front;
+    rows->summary = (struct message_summary){.path_count = rows->summary.path_count,
+                                             .path_ages = rows->summary.path_ages};
+    memset(rows->matched_at, 0, rows->summary.path_count * sizeof *rows->matched_at);
 }
 
 void json_rows_close(struct json_rows *rows)
@@ -232,6 +242,8 @@ void json_rows_close(struct json_rows *rows)
     free(rows->seen);
     free(rows->name_len);
     free(rows->slots);
+    free(rows->summary.path_ages);
+    free(rows->matched_at);
     memory_free(rows->begins);
     memory_free(rows->ends);
     memory_free(rows->lines);
@@ -248,6 +260,11 @@ bool json_rows_full(const struct json_rows *rows)
 {
     return rows->rows == rows->rows_max || rows->bad_count == rows->bad_max ||
            rows->text.len - rows->text_front >= JSON_ROWS_TEXT_MAX;
+}
+
+struct message_summary *json_rows_summary(struct json_rows *rows)
+{
+    return &rows->summary;
 }
 
 /* ---- bad rows ---- */
@@ -601,6 +618,8 @@ static void fill_by_paths(struct json_rows *r, struct row_state *row_state,
             note_repeat(r, row_state, i);
         if (value == NULL)
             continue;
+        if (i < paths->count)
+            r->matched_at[i] = 1 + r->summary.messages;
         /* Paths can repeat a large value. It is not copied for a field that nothing reads. */
         const bool is_read = r->rules[i].is_stored || r->mapping->fields[i].is_sign;
         put_value(r, row_state, i, is_read ? json_value_kind(value) : JSON_NULL,
@@ -815,6 +834,16 @@ bool json_rows_add_flat(struct json_rows *rows, struct slice line)
     return true;
 }
 
+static void set_path_ages(struct json_rows *r)
+{
+    for (uint32_t i = 0; i < r->summary.path_count; i++) {
+        const uint64_t misses = 1 + r->summary.messages - r->matched_at[i];
+
+        r->summary.path_ages[i] =
+            r->matched_at[i] == 0 ? 0 : (uint16_t)MIN(1 + misses, PATH_AGE_MAX);
+    }
+}
+
 int json_rows_export(struct json_rows *rows, struct field_rows *out)
 {
     struct json_rows *r = rows;
@@ -826,6 +855,7 @@ int json_rows_export(struct json_rows *rows, struct field_rows *out)
     for (uint32_t i = 0; i < r->rows; i++)
         if (r->line_at[i] != 0)
             r->lines[i].data = r->text.data + r->line_at[i] - 1;
+    set_path_ages(r);
     *out = (struct field_rows){.text = (const char *)r->text.data,
                                .rows = r->rows,
                                .columns = r->columns,
@@ -844,6 +874,7 @@ int json_rows_export(struct json_rows *rows, struct field_rows *out)
                                .ignored = &r->ignored,
                                .unknown = r->unknown,
                                .unknown_names = r->unknown_names,
+                               .summary = r->options->framed ? &r->summary : NULL,
                                .absent_begin = r->absent_begin,
                                .absent_end = (uint32_t)r->text_front};
     return 0;

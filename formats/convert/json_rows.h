@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "common/base/json.h"
+#include "common/catalog/message_summary.h"
 #include "formats/convert/row_mapping.h"
 #include "formats/text/field_rows.h"
 #include "formats/text/load_options.h"
@@ -25,6 +26,9 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
 void json_rows_close(struct json_rows *rows);
 void json_rows_clear(struct json_rows *rows);
 bool json_rows_full(const struct json_rows *rows);
+/* The summary of the batch, valid until json_rows_close. With framed input, the caller adds the
+ * change events to it, and counts each message before adding the message's rows. */
+struct message_summary *json_rows_summary(struct json_rows *rows);
 
 /* Adds an object as a row or a bad row. `line` is its source text and must outlive the batch; if it
  * is empty, the value is serialized instead. Returns 0 or TG_NOMEM. */

@@ -57,8 +57,10 @@ struct row_event {
     uint32_t row;
     const char *kept; /* a column with a placeholder, or NULL; borrowed from the mapping */
     struct event_origin origin;
+    uint64_t snapshot_id; /* equal for the events of one snapshot; 0 outside a snapshot */
 };
 
+struct message_summary;
 struct vector;
 
 struct field_rows {
@@ -87,8 +89,9 @@ struct field_rows {
     const char *unknown_names; /* some of those, separated by commas */
     struct slice header; /* the line of names of csv_with_names, in the batch that has skipped it */
     uint8_t *frames;     /* of framed input: the first of the frames that contain all lines */
-    bool done;           /* no complete row remains in the reader's buffer */
-    bool broken;         /* the load must fail, with the reason of the last bad row */
+    const struct message_summary *summary; /* of this batch of framed JSON; otherwise NULL */
+    bool done;                             /* no complete row remains in the reader's buffer */
+    bool broken; /* the load must fail, with the reason of the last bad row */
 };
 
 /* The source text of a row, for the error log. It may be in `scratch`. */

@@ -17,6 +17,7 @@ struct frame_header {
     uint16_t partition;
     bool is_rejected; /* set by the error log */
     int64_t offset;
+    int64_t timestamp_ms; /* Unix; negative if the message has none */
 };
 
 #define FRAME_POSITION_FORMAT "partition %d, offset %" PRId64 ": "

@@ -205,6 +205,8 @@ struct load_request {
      * transaction is aborted. */
     error_log_reject *reject;
     int (*store_rejected)(void *data, txn_id txn, struct tg_errmsg *msg);
+    /* Optional; the worker adds the messages of framed JSON input to it, before `attach`. */
+    struct message_summary *summary;
     /* Optional; called on the loop once the rows are written. Fills in the progress of a job that
      * is to be committed with them, which the load then owns. An error aborts the load. */
     int (*attach)(void *data, const struct load_result *result, struct job_batch *batch,

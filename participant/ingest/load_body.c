@@ -334,6 +334,8 @@ static int consume(void *ctx, const struct field_rows *rows, struct row_batch *b
     struct load_pipeline *pipeline = ctx;
     int err = route(pipeline, rows, batch);
 
+    if (rows->summary != NULL && pipeline->request->summary != NULL)
+        message_summary_add(pipeline->request->summary, rows->summary);
     if (err == 0 && pipeline->on_loop && pipeline->log.rows > 0) /* the log is a file */
         return TG_BUSY;
     if (err == 0 && pipeline->log.fatal.text[0] != '\0')

@@ -200,6 +200,7 @@ int task_load(struct task *task, struct load_request request, struct tg_errmsg *
     request.expected_table = task->order.target.table;
     request.expected_schema = task->order.schema;
     request.attach = task->order.kind == ROUTINE_LOAD ? attach : NULL;
+    request.summary = task->order.takes_summary ? &task->reply.batch.summary : NULL;
     if (task->order.rejected.table != 0) {
         request.reject = reject;
         request.store_rejected = store_rejected;

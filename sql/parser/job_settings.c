@@ -168,6 +168,19 @@ static int set_export_property(const struct named_text *property, struct job *jo
     return set(&job->source, property, msg);
 }
 
+/* The property is not stored, so it has no effect on later snapshots. */
+static int dismiss_snapshot(const char *value, struct job *job, struct tg_errmsg *msg)
+{
+    if (!is_in(value, "true") || job->id == 0)
+        return tg_fail(
+            msg, TG_INVALID,
+            "'dismiss_snapshot' ends the report of a snapshot that job %s has met; set it "
+            "to true with ALTER ROUTINE LOAD then",
+            job->name);
+    message_summary_dismiss_snapshot(&job->summary);
+    return 0;
+}
+
 static int set_property(const struct statement *stmt, const struct named_text *property,
                         struct job *job, struct tg_errmsg *msg)
 {
@@ -204,6 +217,8 @@ static int set_property(const struct statement *stmt, const struct named_text *p
             job->limits.error_rows = property->value[0] != '\0' ? UINT64_MAX : 0;
         return 0;
     }
+    if (job->kind == ROUTINE_LOAD && strcmp(name, "dismiss_snapshot") == 0)
+        return dismiss_snapshot(property->value, job, msg);
     if (strcmp(name, "max_filter_ratio") == 0)
         return set_ratio(stmt, property->value, &job->limits, msg);
     if (strcmp(name, "timezone") == 0 && property->value[0] == '\0')
@@ -348,6 +363,8 @@ static int set_positions(const struct properties *given, struct job *job, struct
                            "kafka_offsets; give both again");
         job->cursor_count = 0;
         job->fixed_partitions = partitions != NULL;
+        if (job->summary.snapshot.time_ms != 0) /* its offset is in the old topic */
+            job->summary.snapshot.offset = SNAPSHOT_OFFSET_UNKNOWN;
     }
     if (job->cursor_count > 0 && (partitions != NULL) != (offsets != NULL || start != NULL))
         return tg_fail(

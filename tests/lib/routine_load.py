@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Creates and watches a Routine Load in the database "d"."""
 
+import contextlib
 import json
 
 import tide
@@ -96,3 +97,29 @@ def start(c, address, name, *args, **kwargs):
 
 def messages(keys):
     return [f"{key}\tv{key}" for key in keys]
+
+
+def reports(c):
+    """The detail of each loss that the status reports for a Routine Load, by the end of its name."""
+    return {
+        problem["name"].removeprefix("routine_load_"): problem["tables"][0].get("detail")
+        for problem in c.status("/api/status")["problems"]
+        if problem["name"].endswith(("_losing_values", "_paths_unmatched", "_new_snapshot"))
+    }
+
+
+def wait_reports(c, expected):
+    with contextlib.suppress(tide.Timeout):
+        return tide.wait_until("the status follows", lambda: reports(c) == expected)
+    assert reports(c) == expected
+
+
+def apply_snapshot_remedy(job):
+    """Does what the status advises for a new snapshot, and returns those statements."""
+    detail = tide.wait_until("the status reports it", lambda: reports(job.c).get("new_snapshot"))
+    remedy = detail.split(": ", 1)[1]
+    job.control("PAUSE")
+    for statement in remedy.split("; "):
+        job.c.sql(statement)
+    job.resume_with(dismiss_snapshot="true")
+    return remedy

@@ -16,7 +16,7 @@ import jvm
 import postgres_server
 import tide
 from kafka_broker import write_properties
-from routine_load import Job
+from routine_load import Job, apply_snapshot_remedy, reports, wait_reports
 
 CONVERTER = "org.apache.kafka.connect.json.JsonConverter"
 
@@ -126,7 +126,7 @@ class Pipeline:
         if self.worker:
             self.worker.kill()
 
-    def restart_debezium(self):
+    def restart_debezium(self, **settings):
         guide = (tide.SOURCE / "docs/guide/debezium.md").read_text()
         converters = {"key.converter": CONVERTER, "value.converter": CONVERTER}
         worker = converters | {
@@ -148,6 +148,7 @@ class Pipeline:
             "topic.creation.default.partitions": 1,
             "topic.creation.default.replication.factor": 1,
             **dict(re.findall(r"^([\w.]+)=(\w+)$", guide, re.M)),
+            **settings,
         }
         if self.worker:
             self.worker.kill()
@@ -247,6 +248,25 @@ def test_random_writes_through_kills(p):
         p.check(job)
         counts = job.show()["Statistic"]
         assert (counts["errorRows"], counts["changedValues"], counts["unknownFields"]) == (0, 0, 0)
+
+
+def test_new_snapshot(p):
+    r, job = tide.seeded_random(), p.follow("t")
+    p.write(r, "t", 100)
+    p.restart_debezium()
+    p.check(job)
+    p.db.execute("DELETE FROM t WHERE k < 10")
+    p.check(job)
+    assert job.show()["Statistic"]["newSnapshotTimestamp"] == 0 and reports(p.c) == {}
+
+    p.worker.kill()
+    p.db.execute("DELETE FROM t WHERE k < 30")
+    p.db.execute("INSERT INTO t (k) VALUES (100)")
+    p.restart_debezium(**{"snapshot.mode": "always"})
+    job.wait("the snapshot is loaded", lambda _: "100" in (row[0] for row in p.c.scan("t")))
+    apply_snapshot_remedy(job)
+    p.check(job)
+    wait_reports(p.c, {})
 
 
 def test_remedies_of_the_guide(p):

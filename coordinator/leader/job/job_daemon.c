@@ -314,6 +314,7 @@ void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
     if (daemon == NULL || !consensus_is_leader(daemon->context->consensus))
         return;
     const struct jobs *jobs = &daemon_state(daemon)->jobs;
+    const uint64_t now_us = clock_wall_us(daemon->context->clock);
     const struct job *job;
 
     SERIES(ROUTINE_LOAD, "tidegate_routine_load_rows_total", "counter", "rows committed",
@@ -324,6 +325,17 @@ void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
            "values that a conversion changed", job->counts.changed);
     SERIES(ROUTINE_LOAD, "tidegate_routine_load_unknown_fields_total", "counter",
            "values ignored because their JSON keys match no field", job->counts.unknown);
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_skipped_messages_total", "counter",
+           "tombstones and empty messages that were not applied", job->counts.skipped);
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_losing_values", "gauge",
+           "1 if the job has lost values, rows or messages in the last hour",
+           job_is_lossy(job, now_us));
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_unmatched_paths", "gauge",
+           "paths of jsonpaths that have stopped matching",
+           message_summary_count_unmatched(&job->summary));
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_new_snapshot", "gauge",
+           "1 from a new snapshot of Debezium until it is dismissed",
+           message_summary_has_new_snapshot(&job->summary));
     SERIES(ROUTINE_LOAD, "tidegate_routine_load_task_failures_total", "counter", "failed tasks",
            job_daemon_find(daemon, job)->failures);
     SERIES(ROUTINE_LOAD, "tidegate_routine_load_lag", "gauge", "offsets that remain to be loaded",
@@ -345,7 +357,7 @@ void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
     buf_printf(out, "tidegate_load_jobs_failed %u\n", failed);
     SERIES(EXPORT_JOB, "tidegate_export_lag_seconds", "gauge",
            "age of the oldest version that is not exported",
-           export_lag_seconds(daemon_state(daemon), job, clock_wall_us(daemon->context->clock)));
+           export_lag_seconds(daemon_state(daemon), job, now_us));
     SERIES(EXPORT_JOB, "tidegate_export_interval_seconds", "gauge", "the job's interval",
            job->limits.batch_seconds);
     SERIES(EXPORT_JOB, "tidegate_export_written_bytes_total", "counter",

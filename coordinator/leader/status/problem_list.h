@@ -271,9 +271,17 @@ PROBLEM(routine_load_retrying, WARNING, 0, "TidegateRoutineLoadRetrying",
     "OtherMsg has the last error: `SHOW ROUTINE LOAD FOR {db}.{name}`",
     "monitoring.md#tidegateroutineloadretrying")
 PROBLEM(routine_load_losing_values, WARNING, 0, "TidegateRoutineLoadLosingValues",
-    "In the last hour, these Routine Loads changed values to fit their columns, or ignored unknown JSON fields.",
-    "Statistic has the counts and the fields: `SHOW ROUTINE LOAD FOR {db}.{name}`. Add or widen columns, or list the fields to ignore in the job's COLUMNS.",
+    "In the last hour, these Routine Loads rejected bad rows, skipped tombstones, changed values to fit their columns, or ignored unknown JSON fields.",
+    "For bad rows, open ErrorLogUrls of `SHOW ROUTINE LOAD FOR {db}.{name}`, correct the producer or the job, and send the rows again. A skipped tombstone deletes nothing, so delete its row yourself. For values and fields, add or widen columns, or list the fields to ignore in the job's COLUMNS.",
     "monitoring.md#tidegateroutineloadlosingvalues")
+PROBLEM(routine_load_paths_unmatched, WARNING, 0, "TidegateRoutineLoadPathsUnmatched",
+    "Paths of these Routine Loads matched before, but in none of the last 10,000 messages. Their columns now get NULL or the default.",
+    "Check whether the producer has renamed or moved the fields. Pause the job, set its jsonpaths with `ALTER ROUTINE LOAD FOR {db}.{name}` and resume it. That also ends the warning if the paths stay the same.",
+    "monitoring.md#tidegateroutineloadpathsunmatched")
+PROBLEM(routine_load_new_snapshot, WARNING, 0, "TidegateRoutineLoadNewSnapshot",
+    "These Routine Loads have met a new snapshot of Debezium. Their tables may still have rows that the source deleted before it.",
+    "Wait until Debezium has completed the snapshot and the job's Lag is 0, and pause the job. Apply the remedy that is named with the table; it loses rows unless the snapshot has the whole table and the job is the only writer. Then run `ALTER ROUTINE LOAD FOR {db}.{name} PROPERTIES ('dismiss_snapshot' = 'true')` and resume the job.",
+    "monitoring.md#tidegateroutineloadnewsnapshot")
 PROBLEM(routine_load_lagging, WARNING, 0, "TidegateRoutineLoadLagging",
     "These Routine Loads are over a million messages behind.",
     "Raise their desired_concurrent_number, or add participants.",

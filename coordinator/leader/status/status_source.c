@@ -17,6 +17,7 @@
 #include "coordinator/leader/replica/repair_daemon.h"
 #include "coordinator/leader/replica/replace_plan.h"
 #include "coordinator/leader/status/erasure_status.h"
+#include "coordinator/leader/status/job_losses.h"
 #include "coordinator/leader/txn/backpressure.h"
 #include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/rebucket.h"
@@ -24,7 +25,6 @@
 enum {
     KEEP_MS_MIN = 200,
     KEEP_TABLETS_PER_MS = 32, /* a pass takes about 1% of the time for which it is kept */
-    LOSSY_S = 3600,           /* for which a job that has lost values is reported */
     DOWN_EXAMINED_MAX = 8,    /* each of these participants takes a pass over the tablets */
     LAG_MS = 5000
 };
@@ -527,6 +527,38 @@ static void collect_export(struct status_source *source, const struct state *sta
                     .export_fails = fails, .export_late_s = late_s, .export_rewrites = rewrites});
 }
 
+/* Adds the job with the text of `detail`, and empties that buffer. */
+static void add_job_with(struct status_source *source, const struct catalog *catalog,
+                         const struct job *job, struct object_facts object, struct buf *detail)
+{
+    if (detail->len > 0 && buf_cstr(detail) != NULL)
+        object.detail = (char *)detail->data;
+    add_job(source, catalog, job, object);
+    buf_close(detail);
+}
+
+/* Lists a Routine Load once for each kind of loss, because each has its own detail. */
+static void collect_losses(struct status_source *source, const struct catalog *catalog,
+                           const struct job *job, uint64_t now_us)
+{
+    struct buf detail = BUF_INIT;
+
+    if (job_is_lossy(job, now_us)) {
+        job_losses_describe(job, &detail);
+        add_job_with(source, catalog, job, (struct object_facts){.is_lossy = true}, &detail);
+    }
+    if (message_summary_count_unmatched(&job->summary) > 0) {
+        job_print_unmatched_paths(job, &detail);
+        add_job_with(source, catalog, job, (struct object_facts){.has_unmatched_paths = true},
+                     &detail);
+    }
+    if (message_summary_has_new_snapshot(&job->summary)) {
+        job_losses_describe_snapshot(catalog, job, &detail);
+        add_job_with(source, catalog, job, (struct object_facts){.has_new_snapshot = true},
+                     &detail);
+    }
+}
+
 static void collect_jobs(struct status_source *source, const struct state *state,
                          uint64_t elapsed_ms)
 {
@@ -535,17 +567,17 @@ static void collect_jobs(struct status_source *source, const struct state *state
 
     for (const struct job *job = jobs->list; job != NULL && job < jobs->list + jobs->count; job++) {
         const struct job_planner *planner = job_daemon_find(*source->jobs, job);
-        const struct object_facts object = {
-            .is_paused = job->failed,
-            .is_retrying = planner->error[0] != '\0',
-            .is_lossy = job->lossy_us != 0 && now_us < job->lossy_us + LOSSY_S * UINT64_C(1000000),
-            .lag = job_total_lag(job, planner)};
+        const struct object_facts object = {.is_paused = job->failed,
+                                            .is_retrying = planner->error[0] != '\0',
+                                            .lag = job_total_lag(job, planner)};
 
         if (job->kind == EXPORT_JOB)
             collect_export(source, state, job, object.is_paused || object.is_retrying);
         if (job->kind == ROUTINE_LOAD &&
-            (object.is_paused || object.is_retrying || object.is_lossy || object.lag > STATUS_LAG))
+            (object.is_paused || object.is_retrying || object.lag > STATUS_LAG))
             add_job(source, &state->catalog, job, object);
+        if (job->kind == ROUTINE_LOAD)
+            collect_losses(source, &state->catalog, job, now_us);
     }
     for (uint32_t i = 0; i < jobs->ended_count; i++)
         if (job_failed_recently(&jobs->ended[i], elapsed_ms))

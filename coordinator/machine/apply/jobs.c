@@ -763,6 +763,38 @@ int job_check_batch(const struct state *state, const struct job_batch *batch, st
     return check_quality(job, &batch->counts, msg);
 }
 
+static void record_losses(const struct state *state, struct job *job,
+                          const struct job_counts *counts)
+{
+    const bool counts_messages = state_has(state, FEATURE_JOB_LOSSES);
+    const bool loses_values = counts->changed > 0 || counts->unknown > 0;
+    const bool loses_messages = counts->filtered > 0 || counts->skipped > 0;
+
+    if (!loses_values && !(loses_messages && counts_messages))
+        return;
+    if (!job_is_lossy(job, state->timestamp_us))
+        job->recent_losses = (struct job_counts){0};
+    if (counts_messages)
+        job_counts_add(&job->recent_losses, counts);
+    job->lossy_us = state->timestamp_us;
+}
+
+/* Adds the summary of a batch to that of its job. Call it before the batch's rows are counted.
+ *
+ * Rows that the job loaded before feature level 4 count as older than any snapshot. If a snapshot
+ * follows them directly, some of them may be part of it, so its start is unknown. */
+static void add_summary(struct job *job, const struct message_summary *summary)
+{
+    const bool has_unsummarized_rows = job->summary.oldest_event_ms == 0 && job->counts.loaded > 0;
+
+    message_summary_add(&job->summary, summary);
+    if (!has_unsummarized_rows || summary->oldest_event_ms == 0)
+        return;
+    job->summary.oldest_event_ms = 1;
+    if (summary->snapshot.time_ms == summary->oldest_event_ms)
+        job->summary.snapshot.offset = SNAPSHOT_OFFSET_UNKNOWN;
+}
+
 void job_add_batch(struct state *state, const struct job_batch *batch, version_t version)
 {
     struct job *job = find_running(state, batch);
@@ -779,8 +811,8 @@ void job_add_batch(struct state *state, const struct job_batch *batch, version_t
     }
     if (version != 0)
         job->last_version = version;
-    if (batch->counts.changed > 0 || batch->counts.unknown > 0)
-        job->lossy_us = state->timestamp_us;
+    record_losses(state, job, &batch->counts);
+    add_summary(job, &batch->summary);
     job->batches++;
     job_counts_add(&job->counts, &batch->counts);
     keep_error_url(job, batch);

@@ -116,6 +116,17 @@ static int relocate(struct job *job, const struct job *given, struct tg_errmsg *
     return 0;
 }
 
+/* Ends the reports of lost values and of unmatched paths. Each returns if its cause remains, except
+ * that a path must first match again. Paths that still match stay watched, unless they are replaced. */
+static void clear_losses(struct job *job, bool replaces_paths)
+{
+    job->lossy_us = 0;
+    job->recent_losses = (struct job_counts){0};
+    for (uint32_t i = 0; i < job->summary.path_count; i++)
+        if (replaces_paths || message_summary_is_unmatched(&job->summary, i))
+            job->summary.path_ages[i] = 0;
+}
+
 static int build_alter(const struct op_call *call, const struct database *db, struct job *job,
                        struct tg_errmsg *msg)
 {
@@ -135,7 +146,7 @@ static int build_alter(const struct op_call *call, const struct database *db, st
         return fail_unknown(&call->stmt, msg);
     record_copy(job_record, old, job);
     job->outdated = false;
-    job->lossy_us = 0;
+    clear_losses(job, properties_get(&call->stmt.job_properties, "jsonpaths") != NULL);
     /* Whoever can alter a job can send its credentials to another broker. */
     return op_owns_job(call, old) ? 0 : op_authorize(call, PRIV_ADMIN, "", "", msg);
 }

@@ -188,6 +188,8 @@ static void custom_properties(const struct row *row, struct json_writer *out)
 static void statistic(const struct row *row, struct json_writer *out)
 {
     const struct job_counts *counts = &row->job->counts;
+    const struct message_summary *summary = &row->job->summary;
+    struct buf paths = BUF_INIT;
 
     json_member_uint(out, "receivedBytes", counts->bytes);
     json_member_uint(out, "totalRows", counts->loaded + counts->filtered + counts->unselected);
@@ -199,6 +201,12 @@ static void statistic(const struct row *row, struct json_writer *out)
     json_member_uint(out, "changedValues", counts->changed);
     json_member_uint(out, "unknownFields", counts->unknown);
     json_member_str(out, "unknownFieldNames", error_text(row, counts->unknown_names));
+    json_member_uint(out, "skippedMessages", counts->skipped);
+    job_print_unmatched_paths(row->job, &paths);
+    json_member_str(out, "unmatchedPaths", buf_cstr(&paths) != NULL ? buf_cstr(&paths) : "");
+    buf_close(&paths);
+    json_writer_key(out, "newSnapshotTimestamp");
+    json_writer_int(out, message_summary_has_new_snapshot(summary) ? summary->snapshot.time_ms : 0);
 }
 
 /* As in Doris, the last offset that was loaded. */

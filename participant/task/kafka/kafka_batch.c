@@ -354,6 +354,16 @@ void kafka_batch_find_fingerprints(struct kafka_client *client, struct memory_bu
 
 /* ---- reading ---- */
 
+/* Counts a tombstone or an empty message that is not applied. Among change events that is no loss,
+ * because such a tombstone follows the event that has deleted its row. */
+static void skip_message(struct batch *b)
+{
+    struct job_counts *counts = &b->task->reply.batch.counts;
+
+    counts->unselected++;
+    counts->skipped += b->task->order.takes_summary && !b->task->options.is_debezium;
+}
+
 static void take_message(struct batch *b, struct partition_state *p,
                          const rd_kafka_message_t *message)
 {
@@ -381,7 +391,7 @@ static void take_message(struct batch *b, struct partition_state *p,
         b->text = buf_slice(&b->tombstone);
     }
     if (b->text.len == 0) {
-        b->task->reply.batch.counts.unselected++;
+        skip_message(b);
         return;
     }
     b->key = b->task->options.is_debezium && message->key != NULL
@@ -390,7 +400,8 @@ static void take_message(struct batch *b, struct partition_state *p,
     b->frame = (struct frame_header){.bytes = (uint32_t)b->text.len,
                                      .key_bytes = (uint32_t)b->key.len,
                                      .partition = (uint16_t)message->partition,
-                                     .offset = message->offset};
+                                     .offset = message->offset,
+                                     .timestamp_ms = rd_kafka_message_timestamp(message, NULL)};
     b->header = slice_of(&b->frame, sizeof b->frame);
 }
 
@@ -547,6 +558,7 @@ static int load_batch(struct kafka_client *client, struct memory_budget *prefetc
     b->until = task->fatal_frame;
     task->fatal_frame.bytes = 0;
     task->reply.batch.counts = (struct job_counts){0};
+    record_close(message_summary_record, &task->reply.batch.summary);
     b->task = task;
     b->source = (struct load_source){.read = read_frames, .accept = extend_interval, .ctx = b};
     b->memory = prefetch;

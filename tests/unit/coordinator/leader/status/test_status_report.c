@@ -160,6 +160,8 @@ static void expect_problems_of_objects(void)
     CASE(o->is_paused = true, FINE " routine_load_paused");
     CASE(o->is_retrying = true, FINE " routine_load_retrying");
     CASE(o->is_lossy = true, FINE " routine_load_losing_values");
+    CASE(o->has_unmatched_paths = true, FINE " routine_load_paths_unmatched");
+    CASE(o->has_new_snapshot = true, FINE " routine_load_new_snapshot");
     CASE(o->lag = 1000001, FINE " routine_load_lagging");
     CASE(o->export_fails = true, FINE " export_failing");
     CASE(o->export_late_s = 3601, FINE " export_lagging");

@@ -1,0 +1,206 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the status and the metrics say about a Routine Load that runs, but loses data."""
+
+import contextlib
+import json
+import re
+
+import pytest
+
+import kafka_mock
+import tide
+from routine_load import Job, apply_snapshot_remedy, reports, start, wait_reports
+from test_routine_load import with_rejected_table
+
+
+@pytest.fixture
+def broker(runs_kafka_client):
+    with contextlib.closing(kafka_mock.Broker()) as mock:
+        yield mock
+
+
+def gauge(c, name):
+    [value] = re.findall(
+        f"tidegate_routine_load_{name}{{.*}} (.*)", c.leader().get("/metrics").text()
+    )
+    return int(value)
+
+
+def wait_read(job, count):
+    """Waits until the job has passed so many messages, and returns its Statistic."""
+
+    def has_read(row):
+        return sum(int(at) + 1 for at in row["Progress"].values() if at.isdigit()) == count
+
+    return job.wait(f"{count} messages are read", has_read)["Statistic"]
+
+
+def alter(job, **properties):
+    job.control("PAUSE")
+    job.resume_with(**properties)
+
+
+@pytest.mark.parametrize(
+    "limit, fate",
+    [({"rejected_table": "bad"}, "in its rejected_table"), ({"max_filter_ratio": 1}, "discarded")],
+)
+def test_bad_rows_and_tombstones_without_any_good_row(cluster, broker, limit, fate):
+    c = with_rejected_table(cluster())
+    broker.create_topic("t")
+    broker.produce("t", ['{"k":1}', '{"k":100}'])
+    job = start(c, broker.address, "t", "WHERE k < 100", format="json", max_batch_rows=2, **limit)
+    assert wait_read(job, 2)["unselectedRows"] == 1
+    assert gauge(c, "losing_values") == 0
+
+    broker.produce("t", ["\0avro", "\0avro"])
+    wait_reports(c, {"losing_values": f"2 bad rows {fate}"})
+    assert gauge(c, "losing_values") == 1
+    alter(job, max_batch_rows=1)
+    assert gauge(c, "losing_values") == 0
+
+    broker.produce("t", [None], key="1")
+    wait_reports(c, {"losing_values": "1 tombstone or empty message skipped"})
+    assert job.show()["Statistic"]["skippedMessages"] == gauge(c, "skipped_messages_total") == 1
+    assert gauge(c, "losing_values") == 1
+
+
+@pytest.mark.long
+def test_path_that_stops_matching(cluster, broker):
+    """$.never has never matched, and $.v matches only null. Each partition has a task."""
+    c = cluster(3, 1)
+    broker.create_topic("t", 2)
+    paths = '["$.k", "$.v", "$.never"]'
+    job = start(
+        c,
+        broker.address,
+        "t",
+        "COLUMNS (k, v, never)",
+        format="json",
+        jsonpaths=paths,
+        max_batch_rows=700,
+        desired_concurrent_number=2,
+    )
+    sent = 0
+
+    def send(*partitions):
+        nonlocal sent
+        for partition, values in enumerate(partitions):
+            broker.produce("t", values, partition)
+            sent += len(values)
+        return wait_read(job, sent)["unmatchedPaths"]
+
+    match, miss = '{"k":1,"v":null}', '{"k":1}'
+    assert send([miss, match + miss * 5000, miss * 5000]) == ""  # rows do not count
+    assert send([miss] * 2000, [miss] * 2000) == ""
+    alter(job, max_batch_rows=900)
+    leader = c.leader()
+    leader.kill()
+    leader.start()
+    assert send([miss] * 2999, [miss] * 2999) == ""
+    assert send([miss]) == "$.v"
+    wait_reports(c, {"paths_unmatched": "$.v"})
+    assert gauge(c, "unmatched_paths") == 1
+
+    assert send([match]) == ""
+    wait_reports(c, {})
+    assert send([miss] * 5000, [miss] * 5000) == "$.v"
+    alter(job, max_batch_rows=700)
+    assert send([miss]) == ""
+
+
+class Source:
+    """Sends the events of a table (k INT PRIMARY KEY) as Debezium does."""
+
+    def __init__(self, c, broker, partitions, definition=")"):
+        self.broker, self.partitions, self.sent = broker, partitions, 0
+        broker.create_topic("t", partitions)
+        c.sql("CREATE DATABASE d")
+        c.sql(f"CREATE TABLE d.t (k INT PRIMARY KEY, v INT{definition}")
+        self.job = Job(
+            c,
+            broker.address,
+            "t",
+            envelope="debezium",
+            max_batch_rows=2,
+            desired_concurrent_number=partitions,
+        )
+
+    def send(self, op, keys, **source):
+        """Returns whether the job then knows of a new snapshot."""
+        for k in keys:
+            image = {"before" if op == "d" else "after": {"k": k}}
+            event = json.dumps({"op": op, "source": {"ts_ms": self.sent, **source}, **image})
+            values = [event, None] if op == "d" else [event]
+            self.broker.produce("t", values, k % self.partitions, json.dumps({"k": k}))
+            self.sent += len(values)
+        return wait_read(self.job, self.sent)["newSnapshotTimestamp"] != 0
+
+    def keys(self):
+        return sorted(int(row[0]) for row in self.job.c.scan("t"))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("partitions, definition", [(1, ")")])
+def test_new_snapshot_and_its_remedy(cluster, broker, partitions, definition):
+    c = cluster()
+    source = Source(c, broker, partitions, definition)
+    assert not source.send("r", range(8), lsn=100)
+    assert not source.send("d", [0], lsn=101)
+    assert not source.send("r", [1, 2, 3, 4], snapshot="incremental")
+    assert (gauge(c, "losing_values"), gauge(c, "new_snapshot")) == (0, 0)
+
+    assert source.send("r", [5, 2, 1, 6], lsn=200)
+    assert source.send("c", [8, 9], lsn=201)
+    alter(source.job, max_batch_rows=1)
+    for node in c.nodes():
+        node.stop()
+    c.start_stopped()
+    assert source.send("u", [9], lsn=201)
+    assert source.keys() == list(range(1, 10))
+    assert ("DELETE" in apply_snapshot_remedy(source.job)) == (definition != ")")
+    assert not source.send("c", [10], lsn=202)
+    assert source.keys() == [1, 2, 5, 6, 8, 9, 10]
+    wait_reports(c, {})
+
+    assert source.send("r", [1], lsn=300)
+    assert gauge(c, "new_snapshot") == 1
+
+
+@pytest.mark.parametrize(
+    "first, second",
+    [
+        ({"file": "binlog.000001", "pos": 4}, {"file": "binlog.000002", "pos": 4}),
+        ({"commit_lsn": "00000027:00000758:0005"}, {"commit_lsn": "00000027:00000ac0:0002"}),
+        ({"commit_lsn": None, "scn": "2122185"}, {"commit_lsn": None, "scn": "2122186"}),
+    ],
+)
+def test_snapshots_differ_by_their_position(cluster, broker, first, second):
+    source = Source(cluster(), broker, 1)
+    assert not source.send("r", [1, 2], **first)
+    assert source.send("r", [1, 2], **second)
+
+
+def test_held_level(cluster, broker):
+    """A snapshot that spans the upgrade must not be taken for a whole one."""
+    c = cluster(1, 1, ["hold_feature_level=true"])
+    source = Source(c, broker, 1)
+    broker.create_topic("plain")
+    broker.produce("plain", ['{"k":1}', None, "{"])
+    plain = start(
+        c, broker.address, "plain", format="json", jsonpaths='["$.k"]', max_filter_ratio=1
+    )
+    assert wait_read(plain, 3)["skippedMessages"] == 0
+    assert not source.send("r", [1, 2], lsn=100)
+    assert reports(c) == {}
+
+    source.job.control("PAUSE")  # so that no task begins at the old level
+    for node in c.nodes():
+        node.stop()
+    c.coordinators[0].set_option("hold_feature_level", "false")
+    c.start_stopped()
+    tide.wait_until("the level has risen", lambda: c.leader().metric("tidegate_feature_level") > 3)
+    source.job.control("RESUME")
+    assert source.send("r", [3, 4], lsn=100)
+    wait_reports(
+        c, {"new_snapshot": "remedy: load the topic into a new table with a sequence column"}
+    )
