@@ -23,6 +23,7 @@ static bool has_target(void *record)
 }
 
 RECORD_DEFINE(job_fingerprint, JOB_FINGERPRINT_FIELDS, );
+RECORD_DEFINE(job_floor, JOB_FLOOR_FIELDS, );
 RECORD_DEFINE(job_cursor, JOB_CURSOR_FIELDS, );
 RECORD_DEFINE(job_range, JOB_RANGE_FIELDS, );
 RECORD_DEFINE(job_counts, JOB_COUNTS_FIELDS, );
@@ -34,6 +35,24 @@ RECORD_DEFINE(export_progress, EXPORT_PROGRESS_FIELDS, );
 RECORD_DEFINE(export_point, EXPORT_POINT_FIELDS, );
 RECORD_DEFINE(job_export, JOB_EXPORT_FIELDS, );
 RECORD_DEFINE(job, JOB_FIELDS, .validate = has_target);
+
+struct job_floor job_floor_after(const struct job_cursor *old)
+{
+    const bool has_reached_floor = old->sequence != 0 && old->sequence >= old->floor.sequence;
+
+    return has_reached_floor ? (struct job_floor){old->offset, old->sequence} : old->floor;
+}
+
+uint32_t job_partition_limit(const struct job *job)
+{
+    return job->partition_limit != 0 || job->fixed_partitions ? job->partition_limit
+                                                              : job->cursor_count;
+}
+
+bool job_lacks_partition_limit(const struct job *job)
+{
+    return job_has_envelope(job) && job_partition_limit(job) == 0;
+}
 
 struct job_cursor *job_find_cursor(const struct job *job, int32_t partition)
 {

@@ -40,23 +40,37 @@ RECORD_DECLARE(job_fingerprint, JOB_FINGERPRINT_FIELDS);
 /* A `hash` which says that the partition had no message up to that offset. */
 enum { JOB_NO_MESSAGE = 2 };
 
-/* A position in a Kafka partition. */
+/* The least sequence value of the messages from an offset on. */
+#define JOB_FLOOR_FIELDS(F) \
+    F(INT(int64_t), offset) \
+    F(INT(int64_t), sequence)
+RECORD_DECLARE(job_floor, JOB_FLOOR_FIELDS);
+
+/* A position in a Kafka partition.
+ *
+ * The sequence value of a message is the highest timestamp of its partition up to that message, in Unix
+ * milliseconds. So it never falls with the offset, although timestamps may. Only a job that loads such
+ * values keeps them. Setting the offset resets `sequence`, because messages that are read again must not
+ * count as new; `floor` then keeps the old value for the messages that the job had yet to read. */
 #define JOB_CURSOR_FIELDS(F)                                                                       \
     F(INT(int32_t), partition)                                                                     \
     F(INT(int64_t), offset)                     /* of the next message to load, or JOB_OFFSET_* */ \
     F(INT(int64_t), time_ms)                    /* Unix, for JOB_OFFSET_TIME */                    \
     F(ADDED(RECORD(job_fingerprint)), last)     /* the last message before `offset` */             \
-    F(SINCE(3, RECORD(job_fingerprint)), spare) /* any other, in case compaction removes `last` */
+    F(SINCE(3, RECORD(job_fingerprint)), spare) /* any other, in case compaction removes `last` */ \
+    F(SINCE(4, INT(int64_t)), sequence)         /* of the last message that was read, or 0 */      \
+    F(SINCE(4, RECORD(job_floor)), floor)
 RECORD_DECLARE(job_cursor, JOB_CURSOR_FIELDS);
 
 /* The offsets [from, to) of a Kafka partition. The fingerprints are for the cursor at `to`, or
  * after a probe for the cursor at `from`. */
-#define JOB_RANGE_FIELDS(F)                 \
-    F(INT(int32_t), partition)              \
-    F(INT(int64_t), from)                   \
-    F(INT(int64_t), to)                     \
-    F(ADDED(RECORD(job_fingerprint)), last) \
-    F(SINCE(3, RECORD(job_fingerprint)), spare)
+#define JOB_RANGE_FIELDS(F)                     \
+    F(INT(int32_t), partition)                  \
+    F(INT(int64_t), from)                       \
+    F(INT(int64_t), to)                         \
+    F(ADDED(RECORD(job_fingerprint)), last)     \
+    F(SINCE(3, RECORD(job_fingerprint)), spare) \
+    F(SINCE(4, INT(int64_t)), sequence) /* for the cursor at `to`; 0 after a probe */
 RECORD_DECLARE(job_range, JOB_RANGE_FIELDS);
 
 #define JOB_COUNTS_FIELDS(F)                                                                     \
@@ -86,7 +100,8 @@ RECORD_DECLARE(job_path, JOB_PATH_FIELDS);
 /* The table of a Routine Load, then any for its rejected messages; or one DATA INFILE clause.
  *
  * `headers` are those of Stream Load. With COLUMNS FROM PATH there is also "columns_from_path", such as
- * "`a`,`b`"; those names are not in "columns". "format" and "compress_type" are absent unless given. */
+ * "`a`,`b`"; those names are not in "columns". For INCLUDE METADATA, see message_part.h. "format" and
+ * "compress_type" are absent unless given. */
 #define JOB_TARGET_FIELDS(F)                                                    \
     F(UINT(table_id), table)                                                    \
     F(CHARS(NAME_BYTES), name) /* of the table; in a job, as of its creation */ \
@@ -188,7 +203,8 @@ RECORD_DECLARE(job_export, JOB_EXPORT_FIELDS);
     F(SINCE(4, RECORD(stale_tables)), stale_in_set)                                                \
     /* Routine Load. */                                                                            \
     F(SINCE(4, RECORD(job_counts)), recent_losses) /* of lossy batches, while job_is_lossy */      \
-    F(SINCE(4, RECORD(message_summary)), summary)
+    F(SINCE(4, RECORD(message_summary)), summary)                                                  \
+    F(SINCE(4, UINT(uint32_t)), partition_limit) /* use job_partition_limit() */
 RECORD_DECLARE(job, JOB_FIELDS);
 
 static inline bool job_has_ended(const struct job *job)
@@ -222,6 +238,24 @@ static inline bool job_cursor_lacks_fingerprint(const struct job_cursor *cursor)
     return cursor->offset != 0 && cursor->last.hash == 0 && cursor->spare.hash == 0;
 }
 
+/* The empty range at a cursor, with which a task begins. */
+static inline struct job_range job_range_at(const struct job_cursor *cursor)
+{
+    return (struct job_range){.partition = cursor->partition,
+                              .from = cursor->offset,
+                              .to = cursor->offset,
+                              .last = cursor->last,
+                              .spare = cursor->spare,
+                              .sequence = cursor->sequence};
+}
+
+/* The floor for a cursor that replaces `old` at another offset. */
+struct job_floor job_floor_after(const struct job_cursor *old);
+/* How many partitions the topic of a job with an envelope may have, unless its table has a sequence column.
+ * That is 1 for a job of feature level 4, and for an older job as many as it has found. 0 if unknown. */
+uint32_t job_partition_limit(const struct job *job);
+/* True if a probe is to record that limit. */
+bool job_lacks_partition_limit(const struct job *job);
 /* NULL if the job does not read the partition. */
 struct job_cursor *job_find_cursor(const struct job *job, int32_t partition);
 /* Adds or replaces a cursor. Returns false if there are too many. */

@@ -51,6 +51,8 @@ enum feature {
     FEATURE_REBUCKET_WAITING = 4,
     /* A Routine Load records its bad rows and skipped messages as losses, and summarizes its messages. */
     FEATURE_JOB_LOSSES = 4,
+    /* A Routine Load can load the metadata of messages, and orders change events by a sequence column. */
+    FEATURE_MESSAGE_ORDER = 4,
 };
 
 /* Whether a cluster at `level` has the feature. A participant passes the level from a response of

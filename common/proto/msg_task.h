@@ -97,7 +97,11 @@ RECORD_DECLARE(export_name, EXPORT_NAME_FIELDS);
     F(ADDED(UINT(version_t)), erase_until)                                                        \
     F(ADDED(BOOL), has_erasure_deadline)                                                          \
     /* Routine Load: the job can store a batch's `summary` and `counts.skipped`. */               \
-    F(ADDED(BOOL), takes_summary)
+    F(ADDED(BOOL), takes_summary)                                                                 \
+    /* Routine Load of change events: see change_order.h. */                                      \
+    F(ADDED(UINT(uint32_t)), partition_limit) /* a batch fails with more; 0 for any */            \
+    F(ADDED(BOOL), fills_sequence)            /* with job_cursor.sequence */                      \
+    F(ADDED(BOOL), merges)                    /* it reads all partitions, by timestamp */
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {

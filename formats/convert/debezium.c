@@ -428,6 +428,15 @@ static const struct row_target *find_column(const struct row_mapping *m, struct 
     return NULL;
 }
 
+/* Whether the load takes a field of this name from the message's metadata. */
+static bool is_metadata(const struct row_mapping *m, struct slice name)
+{
+    for (uint32_t i = 0; i < m->extra_count; i++)
+        if (ascii_equal_nocase(name, m->fields[m->field_count + i].name))
+            return true;
+    return false;
+}
+
 static bool is_unavailable(struct decoder *d, const struct json_value *value)
 {
     const size_t count = json_value_count(value);
@@ -483,6 +492,12 @@ static int put_row(struct decoder *d, const struct json_value *schema, const str
         keys += is_key;
         if (kind == DELETED_ROW && !is_key) /* it may be a filler, such as 0 */
             continue;
+        if (column == NULL && is_metadata(d->mapping, name))
+            return tg_fail(d->msg, TG_INVALID,
+                           "the field `%.*s` has the name of the table's sequence column or of a "
+                           "field of INCLUDE METADATA, which the job fills from Kafka; give that "
+                           "another name, and add a column for the source's field",
+                           SHOWN(name));
         const char *error =
             kind == DELETED_KEY && !is_key ? NOT_IN_KEY
             : column == NULL

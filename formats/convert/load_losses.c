@@ -69,7 +69,7 @@ static bool has_values(const struct load_losses *losses, const struct load_optio
         (column->default_kind != DEFAULT_NONE && column->default_kind != DEFAULT_NULL);
 
     if (is_listed(&options->columns, column->name) ||
-        is_listed(&options->path_columns, column->name))
+        is_listed(&options->extra_columns, column->name))
         return true;
     if (options->columns.count > 0)
         return false;

@@ -20,7 +20,7 @@
 
 static uint32_t all_fields(const struct row_mapping *mapping)
 {
-    return mapping->field_count + mapping->path_count;
+    return mapping->field_count + mapping->extra_count;
 }
 
 static struct vector *rules_of(const struct row_converter *c)
@@ -98,7 +98,7 @@ void row_converter_close(struct row_converter *converter)
         vector_close(&c->texts[i]);
     free(c->texts);
     buf_close(&c->changes);
-    buf_close(&c->path.text);
+    extra_fields_close(&c->extra);
     vector_close(&c->sign);
     free(c->columns);
     free(c->constants);
@@ -139,13 +139,16 @@ static uint64_t convert_range(struct row_converter *c, const struct field_rows *
                               const struct type_rules *rules, bool is_reshaped, struct vector *out)
 {
     size_t at = (size_t)begin * rows->columns + field;
-    const uint32_t *path = path_bounds(c, field);
 
     if (begin == end)
         return 0;
-    if (path != NULL) /* a stride of 0 repeats the value */
-        return type_convert_column(out->type, (const char *)c->path.text.data, path, path + 1, 0,
-                                   end - begin, rules, out, c->bad + begin);
+    if (is_extra(c, field)) {
+        const uint32_t *bounds =
+            extra_fields_bounds(&c->extra, begin, field - c->mapping->field_count);
+
+        return type_convert_column(out->type, (const char *)c->extra.text.data, bounds, bounds + 1,
+                                   c->extra.stride, end - begin, rules, out, c->bad + begin);
+    }
     return (is_reshaped ? type_convert_reshaped : type_convert_column)(
         out->type, rows->text, rows->begins + at, rows->ends + at, rows->columns, end - begin,
         rules, out, c->bad + begin);
@@ -173,16 +176,21 @@ static uint64_t convert_field(struct row_converter *c, const struct field_rows *
 {
     const struct type_rules rules = rules_for(c, target != NULL ? target->tree : NULL, exact);
     const bool is_reshaped = target != NULL && target->is_reshaped;
+    const struct field_literal *literals = rows->literals;
+    size_t literal_count = rows->literal_count;
     uint64_t flags = 0;
     uint32_t done = 0;
 
-    for (uint32_t i = 0; i < rows->literal_count; i++) {
-        if (rows->literals[i].field != field)
+    if (is_extra(c, field)) {
+        literals = (const void *)c->extra.literals.data;
+        literal_count = c->extra.literals.len / sizeof *literals;
+    }
+    for (size_t i = 0; i < literal_count; i++) {
+        if (literals[i].field != field)
             continue;
-        flags |=
-            convert_range(c, rows, field, done, rows->literals[i].row, &rules, is_reshaped, out);
-        flags |= push_literal(c, rows->literals[i].row, out);
-        done = rows->literals[i].row + 1;
+        flags |= convert_range(c, rows, field, done, literals[i].row, &rules, is_reshaped, out);
+        flags |= push_literal(c, literals[i].row, out);
+        done = literals[i].row + 1;
     }
     return flags | convert_range(c, rows, field, done, rows->rows, &rules, is_reshaped, out);
 }
@@ -206,7 +214,7 @@ static bool was_quoted(const struct load_options *options, const char *text, uin
 static int null_empty(struct row_converter *c, const struct field_rows *rows, uint32_t field,
                       struct vector *out, uint64_t *flags)
 {
-    if (path_bounds(c, field) != NULL)
+    if (is_extra(c, field))
         return 0;
     for (uint32_t r = 0; r < rows->rows; r++) {
         size_t at = (size_t)r * rows->columns + field;
@@ -838,6 +846,8 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
     if (rows->rows == 0)
         return 0;
     int err = reserve_rows(c, rows->rows);
+    if (err == 0 && rows->frames != NULL && c->mapping->extra_count > 0)
+        err = extra_fields_set_messages(&c->extra, c->mapping, rows);
     if (err == 0 && (c->mapping->by_row || c->mapping->marks_copies))
         err = row_rules_fill(c->mapping, rows, rules_of(c));
     if (err == 0 && c->mapping->program != NULL)

@@ -8,8 +8,8 @@
 #include "common/types/vector.h"
 #include "formats/convert/conversion_report.h"
 #include "formats/convert/error_log.h"
+#include "formats/convert/extra_fields.h"
 #include "formats/convert/load_losses.h"
-#include "formats/convert/path_row.h"
 #include "formats/convert/row_mapping.h"
 #include "formats/text/field_rows.h"
 #include "formats/text/load_options.h"
@@ -42,11 +42,11 @@ struct row_converter {
     const struct row_mapping *mapping;
     const struct load_options *options;
     struct row_tally *tally;
-    bool any_dropped;     /* in this batch */
-    uint32_t unselected;  /* likewise */
-    struct vector *texts; /* per field, for expressions; NULL without any */
-    struct buf changes;   /* of this batch, until it is known which rows are kept */
-    struct path_row path; /* the caller sets it for each file, if the mapping has path fields */
+    bool any_dropped;          /* in this batch */
+    uint32_t unselected;       /* likewise */
+    struct vector *texts;      /* per field, for expressions; NULL without any */
+    struct buf changes;        /* of this batch, until it is known which rows are kept */
+    struct extra_fields extra; /* for the path of a file, the caller sets them */
     struct vector *columns;
     struct vector *constants; /* one row each: for targets without a field */
     struct vector sign;       /* scratch for row_mapping.sign_field */

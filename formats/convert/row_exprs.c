@@ -62,7 +62,7 @@ static struct expr *find_field(struct scope *s, const char *name)
             assigned = i;
     if (assigned < s->count && schema_find(s->schema, name, strlen(name)) < 0)
         return use_assignment(s, assigned);
-    for (uint32_t i = 0; i < s->mapping->field_count + s->mapping->path_count; i++) {
+    for (uint32_t i = 0; i < s->mapping->field_count + s->mapping->extra_count; i++) {
         struct row_field *field = &s->mapping->fields[i];
         if (strcasecmp(field->name, name) != 0 || (field->is_sign && s->mapping->sign_optional))
             continue;

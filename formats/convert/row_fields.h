@@ -12,29 +12,29 @@ enum {
     BAD_MARKER = 0xFD /* one of load_options.null_markers, which has become NULL */
 };
 
-/* The begin and end of a field in c->path.text, or NULL for a field of the rows. */
-static inline const uint32_t *path_bounds(const struct row_converter *c, uint32_t field)
+/* Whether the field's values are in c->extra, and not in the rows. */
+static inline bool is_extra(const struct row_converter *c, uint32_t field)
 {
-    return field >= c->mapping->field_count ? &c->path.bounds[field - c->mapping->field_count]
-                                            : NULL;
+    return field >= c->mapping->field_count;
 }
 
 static inline struct slice field_text(const struct row_converter *c, const struct field_rows *rows,
                                       uint32_t row, int field)
 {
-    const uint32_t *path = path_bounds(c, (uint32_t)field);
-    size_t at = (size_t)row * rows->columns + (uint32_t)field;
+    if (is_extra(c, (uint32_t)field)) {
+        const uint32_t *bounds =
+            extra_fields_bounds(&c->extra, row, (uint32_t)field - c->mapping->field_count);
 
-    return path != NULL
-               ? slice_of(c->path.text.data + path[0], path[1] - path[0])
-               : slice_of(rows->text + rows->begins[at], rows->ends[at] - rows->begins[at]);
+        return slice_of(c->extra.text.data + bounds[0], bounds[1] - bounds[0]);
+    }
+    const size_t at = (size_t)row * rows->columns + (uint32_t)field;
+    return slice_of(rows->text + rows->begins[at], rows->ends[at] - rows->begins[at]);
 }
 
 static inline bool has_field(const struct row_converter *c, const struct field_rows *rows,
                              int field)
 {
-    return field >= 0 &&
-           ((uint32_t)field < rows->columns || path_bounds(c, (uint32_t)field) != NULL);
+    return field >= 0 && ((uint32_t)field < rows->columns || is_extra(c, (uint32_t)field));
 }
 
 /* NULL if the field has text instead. */

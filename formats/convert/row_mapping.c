@@ -14,7 +14,6 @@
 #include "common/catalog/row_key.h"
 #include "common/catalog/row_ttl.h"
 #include "formats/convert/debezium.h"
-#include "formats/convert/path_row.h"
 #include "formats/convert/row_exprs.h"
 
 enum { BATCH_ADDED_BYTES = 8 * 1024 * 1024 };
@@ -132,28 +131,46 @@ static bool is_listed(const struct load_names *names, const char *name)
     return false;
 }
 
-static int add_path_fields(const struct schema *schema, const struct load_options *options,
-                           struct row_mapping *mapping, struct tg_errmsg *msg)
+/* Whether the envelope fills the column, which is then no field of the events. */
+static bool is_filled_sequence(const struct schema *schema, const struct load_options *options,
+                               const char *name)
 {
+    return options->fills_sequence && schema->has_sequence &&
+           strcasecmp(name, schema->columns[schema_find_sequence(schema)].name) == 0;
+}
+
+static int add_extra_fields(const struct schema *schema, const struct load_options *options,
+                            struct row_mapping *mapping, struct tg_errmsg *msg)
+{
+    const char *clause = options->framed ? "INCLUDE METADATA" : "COLUMNS FROM PATH";
     const uint32_t in_rows = mapping->field_count;
     int err = 0;
 
-    if (options->path_columns.count > PATH_COLUMNS_MAX)
-        return tg_fail(msg, TG_INVALID, "COLUMNS FROM PATH has more than %d names",
-                       PATH_COLUMNS_MAX);
-    for (uint32_t i = 0; i < options->path_columns.count && err == 0; i++) {
-        const char *name = options->path_columns.names[i];
+    if (options->extra_columns.count > EXTRA_FIELDS_MAX)
+        return tg_fail(msg, TG_INVALID, "%s has more than %d names", clause, EXTRA_FIELDS_MAX);
+    for (uint32_t i = 0; i < options->extra_columns.count && err == 0; i++) {
+        const char *name = options->extra_columns.names[i];
 
         if (is_listed(&options->columns, name))
-            return tg_fail(msg, TG_INVALID,
-                           "'%s' is in both the column list and COLUMNS FROM PATH; remove one",
-                           name);
+            return tg_fail(msg, TG_INVALID, "'%s' is in both the column list and %s; remove one",
+                           name, clause);
         if (load_text_is_sign_name(slice_str(name)))
+            return tg_fail(msg, TG_INVALID, "a delete sign cannot come from %s; use DELETE ON",
+                           options->framed ? "metadata" : "the path");
+        if (is_filled_sequence(schema, options, name))
             return tg_fail(msg, TG_INVALID,
-                           "a delete sign cannot come from the path; use DELETE ON");
+                           "the envelope fills the sequence column '%s'; remove it from %s", name,
+                           clause);
+        if (options->framed)
+            mapping->fields[mapping->field_count].part = options->extra_parts[i];
         err = add_field(schema, options, mapping, name, msg);
     }
-    mapping->path_count = mapping->field_count - in_rows;
+    if (err == 0 && options->fills_sequence && schema->has_sequence) {
+        mapping->fields[mapping->field_count].part = MESSAGE_SEQUENCE;
+        err = add_field(schema, options, mapping,
+                        schema->columns[schema_find_sequence(schema)].name, msg);
+    }
+    mapping->extra_count = mapping->field_count - in_rows;
     mapping->field_count = in_rows;
     return err;
 }
@@ -180,7 +197,8 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
             listed->count > 0 ? listed->names[i] : schema->columns[schema_declared(schema, i)].name;
 
         if (listed->count == 0 &&
-            (row_exprs_is_constant(listed, name) || is_listed(&options->path_columns, name)))
+            (row_exprs_is_constant(listed, name) || is_listed(&options->extra_columns, name) ||
+             is_filled_sequence(schema, options, name)))
             continue;
         int err = add_field(schema, options, mapping, name, msg);
         if (err != 0)
@@ -245,7 +263,7 @@ static int link_sequence(struct row_mapping *mapping, int sequence,
                        name, target->name);
     if (is_assigned(&options->columns, name))
         return 0; /* left to row_exprs_bind */
-    for (uint32_t i = 0; i < mapping->field_count + mapping->path_count; i++) {
+    for (uint32_t i = 0; i < mapping->field_count + mapping->extra_count; i++) {
         struct row_field *field = &mapping->fields[i];
 
         if (field->is_sign || strcasecmp(name, field->name) != 0)
@@ -456,6 +474,34 @@ static bool is_key_list(const struct schema *schema, const char *names)
     return len == strlen(names) + 1;
 }
 
+/* Change events can have a sequence column only if the envelope fills it. Any other value could make the
+ * table discard an event. */
+static int check_event_sequence(const struct schema *schema, const struct load_options *options,
+                                struct tg_errmsg *msg)
+{
+    const int at = schema_find_sequence(schema);
+
+    if (at < 0)
+        return 0;
+    const struct schema_column *column = &schema->columns[at];
+    if (!options->fills_sequence)
+        return tg_fail(msg, TG_INVALID,
+                       DORIS_ANALYSIS
+                       "envelope debezium fills the sequence column '%s' from Kafka's "
+                       "timestamps, which %s",
+                       column->name,
+                       options->framed ? "needs feature level 4; finish the upgrade"
+                                       : "only a Routine Load has; use one, or a table without a "
+                                         "sequence column");
+    if (column->type.kind != TYPE_BIGINT && column->type.kind != TYPE_LARGEINT)
+        return tg_fail(msg, TG_INVALID,
+                       DORIS_ANALYSIS
+                       "envelope debezium fills the sequence column '%s' from Kafka's timestamps, "
+                       "in milliseconds; use a table in which it is a BIGINT that the source lacks",
+                       column->name);
+    return 0;
+}
+
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg)
 {
@@ -464,11 +510,8 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         return tg_fail(msg, TG_INVALID,
                        DORIS_ANALYSIS
                        "load by MERGE or DELETE is only supported in unique tables.");
-    if (options->is_debezium && schema_find_sequence(schema) >= 0)
-        return tg_fail(msg, TG_INVALID,
-                       DORIS_ANALYSIS
-                       "envelope debezium applies events in order, but the table's "
-                       "sequence column would discard some; use a table without one");
+    if (options->is_debezium && check_event_sequence(schema, options, msg) != 0)
+        return TG_INVALID;
     if (options->is_debezium && !(mapping->unique && schema->merge_on_write))
         return tg_fail(msg, TG_INVALID,
                        DORIS_ANALYSIS "envelope debezium needs a table with a PRIMARY KEY, or a "
@@ -484,7 +527,7 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
     mapping->marks_copies = options->marks_copies;
     uint32_t capacity =
         (options->columns.count > 0 ? options->columns.count : schema->column_count) +
-        options->path_columns.count + 1;
+        options->extra_columns.count + 1;
     mapping->long_key_count = row_key_may_be_too_long(schema) ? schema->key_count : 0;
     mapping->is_second_pass = time_zone_repeats(&options->zone, (int64_t)(now_us / 1000000)) ||
                               time_zone_repeats(&options->now_zone, (int64_t)(now_us / 1000000));
@@ -495,7 +538,7 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         return tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
     int err = fill_fields(schema, options, mapping, msg);
     if (err == 0)
-        err = add_path_fields(schema, options, mapping, msg);
+        err = add_extra_fields(schema, options, mapping, msg);
     if (err == 0 && options->sequence_field[0] != '\0')
         err = link_sequence(mapping, schema_find_sequence(schema), options, msg);
     if (err == 0)

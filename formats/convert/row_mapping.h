@@ -12,13 +12,16 @@
 #include "formats/text/load_options.h"
 #include "sql/expr/expr.h"
 
+enum { EXTRA_FIELDS_MAX = 32 };
+
 struct row_field {
     char name[NAME_BYTES]; /* as listed; matched against JSON keys */
     int target;            /* index of the stored column; -1 if the field is not stored */
     bool is_sign;
-    struct expr *input; /* set if an expression reads the text */
-    uint32_t mentions;  /* how often expressions copy it, or may take it as a number */
-    bool meets_words;   /* it is in a call such as `b = 'true'`, which `mentions` leaves out */
+    enum message_part part; /* of an extra field of framed input */
+    struct expr *input;     /* set if an expression reads the text */
+    uint32_t mentions;      /* how often expressions copy it, or may take it as a number */
+    bool meets_words;       /* it is in a call such as `b = 'true'`, which `mentions` leaves out */
 };
 
 struct row_target {
@@ -51,7 +54,7 @@ struct row_mapping {
     struct expr_program *program; /* NULL if the load has no expressions */
     struct expr *where;
     uint32_t field_count; /* in each row of the input */
-    uint32_t path_count;  /* further fields, which come from the path of the file */
+    uint32_t extra_count; /* further fields, which the source adds; see extra_fields.h */
     struct row_field *fields;
     uint32_t target_count; /* stored columns, in stored order */
     struct row_target *targets;

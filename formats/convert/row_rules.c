@@ -8,7 +8,7 @@
 
 static bool is_absent(const struct field_rows *rows, uint32_t row, uint32_t field)
 {
-    if (field >= rows->columns) /* it comes from the path */
+    if (field >= rows->columns) /* an extra field */
         return false;
     const uint32_t begin = rows->begins[(size_t)row * rows->columns + field];
     return begin >= rows->absent_begin && begin < rows->absent_end;

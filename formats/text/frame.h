@@ -16,8 +16,10 @@ struct frame_header {
     uint32_t key_bytes; /* of its key, which lies between the header and the message */
     uint16_t partition;
     bool is_rejected; /* set by the error log */
+    bool has_key;     /* which may be empty; false also if the load needs no keys */
     int64_t offset;
     int64_t timestamp_ms; /* Unix; negative if the message has none */
+    int64_t sequence;     /* see job_cursor.sequence; 0 if the load needs none */
 };
 
 #define FRAME_POSITION_FORMAT "partition %d, offset %" PRId64 ": "
@@ -33,6 +35,14 @@ static inline struct frame_header frame_header_at(const uint8_t *at)
 
     memcpy(&header, at, sizeof header);
     return header;
+}
+
+/* The size of the frame that starts at `at`, with its header. */
+static inline size_t frame_bytes(const uint8_t *at)
+{
+    const struct frame_header header = frame_header_at(at);
+
+    return FRAME_HEADER_BYTES + (size_t)header.key_bytes + header.bytes;
 }
 
 /* *left counts the unparsed bytes of the current message, which are at data[*from]. If there are none,

@@ -637,6 +637,36 @@ int load_options_set_zones(struct load_options *options, const struct table_zone
     return err;
 }
 
+int load_options_set_metadata(struct load_options *options, const char *parts, const char *names,
+                              struct tg_errmsg *msg)
+{
+    const int err = names != NULL ? load_names_parse(names, &options->extra_columns, msg) : 0;
+
+    for (uint32_t i = 0; err == 0 && i < options->extra_columns.count; i++) {
+        const struct slice word =
+            parts != NULL ? slice_of(parts, strcspn(parts, ",")) : slice_str("");
+        unsigned part = 0;
+
+        while (part < MESSAGE_PARTS && !slice_equal_str(word, message_part_name(part)))
+            part++;
+        if (part == MESSAGE_PARTS || i >= MESSAGE_PARTS)
+            return tg_fail(msg, TG_INVALID,
+                           "the job's INCLUDE METADATA is invalid; set it with ALTER ROUTINE LOAD");
+        options->extra_parts[i] = part;
+        parts += word.len + (parts[word.len] == ',');
+    }
+    return err;
+}
+
+bool load_options_needs_part(const struct load_options *options, enum message_part part)
+{
+    for (uint32_t i = 0; i < options->extra_columns.count; i++)
+        if (options->extra_parts[i] == part)
+            return true;
+    return part == MESSAGE_KEY ? options->is_debezium
+                               : part == MESSAGE_SEQUENCE && options->fills_sequence;
+}
+
 void load_options_set_exactness(struct load_options *options, enum exactness of_table)
 {
     if (of_table != EXACT_OFF) {
@@ -687,7 +717,7 @@ void load_options_close(struct load_options *options)
     time_zone_close(&options->zone);
     time_zone_close(&options->now_zone);
     load_names_close(&options->columns);
-    load_names_close(&options->path_columns);
+    load_names_close(&options->extra_columns);
     sql_tree_close(&options->where);
     sql_tree_close(&options->delete_when);
     json_path_close(&options->json_root);

@@ -12,6 +12,7 @@
 #include "common/base/json_path.h"
 #include "common/catalog/commit_options.h"
 #include "common/catalog/exactness.h"
+#include "common/catalog/message_part.h"
 #include "common/catalog/table_zones.h"
 #include "common/types/ids.h"
 #include "common/types/time_zone.h"
@@ -74,7 +75,10 @@ struct load_options {
     struct time_zone now_zone; /* of DEFAULT CURRENT_TIMESTAMP */
     bool delete_rows;          /* merge_type DELETE: every row deletes its key */
     struct load_names columns;
-    struct load_names path_columns;  /* not a header; only for a source with next_file */
+    /* Not a header: fields that a source with next_file takes from paths, or a framed one from messages. */
+    struct load_names extra_columns;
+    /* If framed, one for each of extra_columns. */
+    enum message_part extra_parts[MESSAGE_PARTS];
     struct sql_tree where;           /* empty if absent */
     struct sql_tree delete_when;     /* the header `delete` of merge_type MERGE */
     bool hidden_delete_sign;         /* hidden_columns announces a delete sign field */
@@ -96,6 +100,8 @@ struct load_options {
 
     bool is_debezium; /* the header `envelope`; implies partial and strict_mode */
     char *source_key; /* with is_debezium: comma-separated columns; owned, may be NULL */
+    /* With is_debezium: the frames have the values of the table's sequence column. Not a header. */
+    bool fills_sequence;
     bool by_line;
     bool multi_line; /* by_line is only the default, so a document may span lines */
     bool strip_outer_array;
@@ -120,6 +126,12 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
  * time_zone_open_recorded(). */
 int load_options_set_zones(struct load_options *options, const struct table_zones *zones,
                            struct tg_errmsg *msg);
+/* Sets extra_columns and extra_parts from a job's headers (message_part.h), which may both be NULL. Fails
+ * like load_names_parse(). */
+int load_options_set_metadata(struct load_options *options, const char *parts, const char *names,
+                              struct tg_errmsg *msg);
+/* Whether a framed load needs that part of its messages. */
+bool load_options_needs_part(const struct load_options *options, enum message_part part);
 /* Raises `exact` to the table's, and sets the options that it implies. Call it before building a mapping. */
 void load_options_set_exactness(struct load_options *options, enum exactness of_table);
 /* Whether a row is bad if one of its values would be changed. */

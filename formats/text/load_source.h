@@ -15,7 +15,7 @@ struct load_file {
     enum load_compression compression;
     uint64_t size_hint; /* bytes, or 0 if unknown */
     const char *name;   /* for error messages */
-    const char *path;   /* for options->path_columns */
+    const char *path;   /* for options->extra_columns */
 };
 
 struct load_source {

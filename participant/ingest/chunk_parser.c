@@ -109,7 +109,8 @@ static int open_lane(struct chunk_parser *p, struct lane **opened)
     if (err == 0)
         err = row_converter_init(&lane->converter, mapping, o->load, o->tally);
     if (err == 0 && o->file->path != NULL)
-        err = path_row_set(&lane->converter.path, &o->load->path_columns, o->file->path, o->msg);
+        err = extra_fields_set_path(&lane->converter.extra, &o->load->extra_columns, o->file->path,
+                                    o->msg);
     return err != 0 ? err : open_reader(o, mapping, lane);
 }
 

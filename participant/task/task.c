@@ -259,11 +259,8 @@ static int prepare(struct task *task, struct tg_errmsg *msg)
         options->timeout_ms = (order->limits.batch_seconds + BATCH_GRACE_SECONDS) * 1000;
         batch->range_count = order->cursor_count;
         batch->ranges = tg_must_calloc(order->cursor_count, sizeof *batch->ranges);
-        for (uint32_t i = 0; i < order->cursor_count; i++) {
-            const struct job_cursor *cursor = &order->cursors[i];
-            batch->ranges[i] = (struct job_range){cursor->partition, cursor->offset, cursor->offset,
-                                                  cursor->last, cursor->spare};
-        }
+        for (uint32_t i = 0; i < order->cursor_count; i++)
+            batch->ranges[i] = job_range_at(&order->cursors[i]);
     }
     return err == TG_LIMIT ? TG_INVALID : err;
 }

@@ -334,7 +334,10 @@ static int set_cursors(struct job *job, const char *partitions, const char *offs
         if (listed[partition])
             return tg_fail(msg, TG_INVALID, "kafka_partitions lists %d twice", cursor.partition);
         listed[partition] = true;
-        if (!job->fixed_partitions && job_find_cursor(job, cursor.partition) == NULL)
+        const struct job_cursor *old = job_find_cursor(job, cursor.partition);
+        if (old != NULL)
+            cursor.floor = job_floor_after(old);
+        else if (!job->fixed_partitions)
             return tg_fail(msg, TG_INVALID, "the job has not found partition %d yet",
                            cursor.partition);
         if (!job_set_cursor(job, cursor))

@@ -9,6 +9,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/catalog/message_part.h"
 #include "common/proto/txn_2pc_response.h"
 #include "common/source/export_location.h"
 #include "sql/expr/sql_parse.h"
@@ -183,6 +184,37 @@ static void parse_input_properties(struct sql_lexer *lexer, struct properties *h
     record_close(properties_record, &given);
 }
 
+/* ( part AS name, ... ). Adds the header of the parts, and appends the names to a list. */
+static void parse_metadata(struct sql_lexer *lexer, struct properties *headers, struct buf *names)
+{
+    bool is_listed[MESSAGE_PARTS] = {false};
+    struct buf parts = BUF_INIT;
+
+    sql_lexer_expect(lexer, "(");
+    do {
+        char name[NAME_BYTES] = "";
+        unsigned part = 0;
+
+        while (part < MESSAGE_PARTS &&
+               (is_listed[part] || !sql_lexer_take(lexer, message_part_name(part))))
+            part++;
+        if (part == MESSAGE_PARTS) {
+            sql_lexer_fail(lexer,
+                           "KEY, PARTITION, OFFSET, TIMESTAMP or SEQUENCE, each at most once");
+            break;
+        }
+        is_listed[part] = true;
+        sql_lexer_expect(lexer, "AS");
+        sql_lexer_name(lexer, "a field name", name, sizeof name);
+        buf_printf(&parts, "%s%s", parts.len > 0 ? "," : "", message_part_name(part));
+        buf_append_str(names, names->len > 0 ? "," : "");
+        ascii_backquote(name, names);
+    } while (sql_lexer_take(lexer, ","));
+    sql_lexer_expect(lexer, ")");
+    add(lexer, headers, "metadata", buf_cstr(&parts));
+    buf_close(&parts);
+}
+
 /* Returns false if no clause follows. Doris fixes their order; any is accepted here. */
 static bool parse_clause(struct sql_lexer *lexer, bool is_broker, struct properties *headers,
                          struct buf *columns)
@@ -201,6 +233,9 @@ static bool parse_clause(struct sql_lexer *lexer, bool is_broker, struct propert
         parse_list(lexer, true, false, &text);
     } else if (after_columns || sql_lexer_is(lexer, "(") || sql_lexer_take(lexer, "SET")) {
         parse_list(lexer, true, true, columns);
+    } else if (!is_broker && take_words(lexer, "INCLUDE METADATA")) {
+        header = "metadata_fields";
+        parse_metadata(lexer, headers, &text);
     } else if (take_words(lexer, "LINES TERMINATED BY")) {
         parse_value(lexer, headers, "line_delimiter");
     } else if (is_broker && take_words(lexer, "FORMAT AS")) {

@@ -6,7 +6,7 @@
 #include "common/s3/s3_xml.h"
 #include "common/source/glob.h"
 #include "common/source/object_url.h"
-#include "formats/convert/path_row.h"
+#include "formats/convert/extra_fields.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -20,7 +20,7 @@ static int visit(void *ctx, const char *key, const struct object_info *info, str
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct buf text = BUF_INIT;
-    struct path_row row = {0};
+    struct extra_fields row = {0};
     struct object_url url;
     char names[][NAME_BYTES] = {"a", "b"};
 
@@ -36,9 +36,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         TG_CHECK(strncmp((const char *)url.path.data, rest,
                          glob_prefix((const char *)url.path.data)) == 0);
     (void)object_settings_check(&(struct object_settings){.endpoint = first, .region = rest}, NULL);
-    (void)path_row_set(&row, &(struct load_names){.count = 2, .names = names}, rest, NULL);
+    (void)extra_fields_set_path(&row, &(struct load_names){.count = 2, .names = names}, rest, NULL);
     free(first);
-    buf_close(&row.text);
+    extra_fields_close(&row);
     buf_close(&text);
     return 0;
 }

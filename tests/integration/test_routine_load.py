@@ -9,6 +9,7 @@ import urllib.parse
 
 import pytest
 
+import change_stream
 import kafka_mock
 import tide
 from routine_load import Job, messages, start
@@ -399,7 +400,7 @@ def test_rejected_messages_are_kept_once_through_kills(cluster, broker):
 @pytest.mark.long
 def test_rejected_table_takes_no_change_event(cluster, broker):
     c = with_rejected_table(cluster())
-    c.sql("CREATE TABLE d.t (k INT PRIMARY KEY, v INT)")
+    change_stream.create_table(c, "t")
     insert = '{"op":"c","after":{"k":%s}}'
     broker.produce("t", ["{", "{}"] * 30 + [insert % 1, insert % 1.5], key='{"k":1}')
     job = Job(c, broker.address, "t", envelope="debezium", rejected_table="bad")

@@ -8,7 +8,7 @@ import socket
 import socketserver
 import struct
 import threading
-from ctypes import c_char_p, c_size_t, c_void_p
+from ctypes import c_char_p, c_int64, c_size_t, c_void_p
 
 import tide
 
@@ -20,6 +20,7 @@ LIST_OFFSETS = 2
 METADATA = 3
 LATEST, EARLIEST = -1, -2  # in place of a time in ListOffsets
 UNKNOWN_TOPIC = 3
+V_END, V_TOPIC, V_PARTITION, V_VALUE, V_KEY, V_FLAGS, V_TIMESTAMP = 0, 1, 3, 4, 5, 7, 8
 
 
 class Handle(c_void_p):
@@ -76,6 +77,17 @@ class Broker:
             assert call("produce", handle, partition, COPY_PAYLOAD, *texts, None) == 0
         assert call("flush", self.producer, tide.DEADLINE_S * 1000) == 0
         call("topic_destroy", handle)
+
+    def produce_records(self, topic, records):
+        """Each record is a partition, a key, a value and a timestamp in milliseconds, or -1 for
+        none. Keys and values are ASCII text, bytes or None."""
+        for partition, key, value, time_ms in records:
+            fields = (V_TOPIC, topic, V_PARTITION, partition, V_FLAGS, COPY_PAYLOAD)
+            fields += (V_KEY, key, c_size_t(len(key or "")))
+            fields += (V_VALUE, value, c_size_t(len(value or "")))
+            fields += (V_TIMESTAMP, c_int64(time_ms), V_END)
+            assert call("producev", self.producer, *fields) == 0
+        assert call("flush", self.producer, tide.DEADLINE_S * 1000) == 0
 
 
 def read_frame(stream):

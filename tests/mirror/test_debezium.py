@@ -160,10 +160,15 @@ class Pipeline:
             write_properties(self.folder / "source.properties", connector),
         )
 
-    def follow(self, table):
-        for side, run, prefix in (0, self.db.execute, ""), (1, self.c.sql, "d."):
-            columns = ", ".join(f"c{i} {kind[side]}" for i, kind in enumerate(TYPES))
-            run(f"CREATE TABLE {prefix}{table} (k INT PRIMARY KEY, {columns})")
+    def follow(self, table, has_sequence=False):
+        theirs, ours = (
+            ", ".join(f"c{i} {kind[side]}" for i, kind in enumerate(TYPES)) for side in (0, 1)
+        )
+        self.db.execute(f"CREATE TABLE {table} (k INT PRIMARY KEY, {theirs})")
+        properties = "'enable_unique_key_merge_on_write' = 'true'"
+        if has_sequence:
+            properties += ", 'function_column.sequence_type' = 'BIGINT'"
+        self.c.sql(f"CREATE TABLE d.{table} (k INT PRIMARY KEY, {ours}) PROPERTIES ({properties})")
         source = {"kafka_topic": f"app.public.{table}"}
         return Job(
             self.c, self.kafka.address, table, source=source, envelope="debezium", timezone="UTC"
@@ -217,7 +222,7 @@ def test_random_writes_through_kills(p):
     """`plain` gets placeholders. `whole` has three partitions, and changes of keys."""
     r = tide.seeded_random()
     p.kafka.create_topic("app.public.whole", 3)
-    jobs = [p.follow("plain"), p.follow("whole")]
+    jobs = [p.follow("plain"), p.follow("whole", has_sequence=True)]
     p.db.execute("ALTER TABLE whole REPLICA IDENTITY FULL")
 
     def write():

@@ -12,6 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
+#include "coordinator/leader/job/change_order.h"
 #include "coordinator/leader/job/export_planner.h"
 #include "coordinator/leader/job/export_withdrawal.h"
 #include "coordinator/machine/state/txn_access.h"
@@ -92,7 +93,7 @@ static void take_partitions(const struct job_view *view, struct job_planner *pla
                             const struct msg_task_reply *reply)
 {
     const struct job *job = job_of(view, planner);
-    bool is_new = false;
+    bool is_new = state_has(view->state, FEATURE_MESSAGE_ORDER) && job_lacks_partition_limit(job);
 
     msg_task_reply_close(&planner->probes[0]);
     record_copy(msg_task_reply_record, reply, &planner->probes[0]);
@@ -110,6 +111,8 @@ static void take_partitions(const struct job_view *view, struct job_planner *pla
                         job->cursors[i].partition);
             return;
         }
+    if (!change_order_check(view, planner, reply->batch.range_count))
+        return;
     for (uint32_t i = 0; i < reply->batch.range_count; i++)
         is_new = is_new || job_lacks_offset(job, reply->batch.ranges[i].partition) ||
                  job_gains_fingerprint(job, &reply->batch.ranges[i]);
@@ -283,8 +286,9 @@ static void plan_routine(const struct job_view *view, struct job_planner *planne
                                          .cursors = job->cursors,
                                          .start = start,
                                          .fixed_partitions = job->fixed_partitions});
+    struct msg_task order = change_order_for_tasks(view->state, job);
     /* Under OCC, a task that keeps committing would make every batch of the others conflict. */
-    if (catalog_table_by_id(&view->state->catalog, job->targets[0].table)->occ)
+    if (order.merges || catalog_table_by_id(&view->state->catalog, job->targets[0].table)->occ)
         tasks = 1;
     tasks = job_is_positioned(job) && !awaits_fingerprints(job, planner)
                 ? MIN(tasks, job->cursor_count)
@@ -301,13 +305,14 @@ static void plan_routine(const struct job_view *view, struct job_planner *planne
             cursors[count++] = job->cursors[i];
             is_caught_up = is_caught_up && is_at_end(planner, &job->cursors[i]);
         }
+        order.slot = slot;
+        order.cursor_count = count;
+        order.cursors = cursors;
         if (is_caught_up)
             hasten_probe(&planner->slots[JOB_PROBE_SLOT], job_idle_probe_ms(view, job),
                          job_scatter(job));
         else
-            job_start_task(
-                view, planner,
-                (struct msg_task){.slot = slot, .cursor_count = count, .cursors = cursors});
+            job_start_task(view, planner, order);
         planner->slots[slot].is_caught_up = is_caught_up;
     }
     if (!is_failing)

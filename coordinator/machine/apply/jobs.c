@@ -193,6 +193,13 @@ static void add_job(struct state *state, const struct job *given, enum job_state
     kept_start(state, job, false);
 }
 
+/* For a job that begins to read change events from a topic. See job_partition_limit(). */
+static void limit_partitions(const struct state *state, struct job *job)
+{
+    if (job_has_envelope(job) && state_has(state, FEATURE_MESSAGE_ORDER))
+        job->partition_limit = 1;
+}
+
 int apply_load_job_create(struct state *state, const struct command_job *command,
                           struct apply_result *result)
 {
@@ -205,7 +212,9 @@ int apply_load_job_create(struct state *state, const struct command_job *command
                                                : check_name(state, &command->job, db, &result->msg);
     if (err != 0 || result->repeated)
         return err;
-    add_job(state, &command->job, JOB_RUNNING, result->txn);
+    struct job job = command->job;
+    limit_partitions(state, &job);
+    add_job(state, &job, JOB_RUNNING, result->txn);
     result->txn = 0; /* the statement does not wait for it */
     return 0;
 }
@@ -302,6 +311,14 @@ static int check_stops_keeping(const struct state *state, const struct job *job,
     return err;
 }
 
+static bool reads_same_events(const struct job *old, const struct job *altered)
+{
+    const char *before = properties_get(&old->source, "kafka_topic");
+    const char *after = properties_get(&altered->source, "kafka_topic");
+
+    return job_has_envelope(old) && before != NULL && after != NULL && strcmp(before, after) == 0;
+}
+
 /* The offsets in the command are current, because nothing changes within a paused generation. */
 int apply_load_job_alter(struct state *state, const struct command_job *command,
                          struct apply_result *result)
@@ -325,6 +342,8 @@ int apply_load_job_alter(struct state *state, const struct command_job *command,
     struct job old = *job, altered = command->job;
     altered.stale_in_round = old.stale_in_round;
     altered.stale_in_set = old.stale_in_set;
+    if (!reads_same_events(&old, &altered))
+        limit_partitions(state, &altered);
     record_copy(job_record, &altered, job);
     record_close(job_record, &old);
     job->generation++;
@@ -401,7 +420,8 @@ static bool mentions(const struct job_target *target, const char *header, const 
 
 static bool names_column(const struct job_target *target, const char *name)
 {
-    return mentions(target, "columns", name) || mentions(target, "columns_from_path", name);
+    return mentions(target, "columns", name) || mentions(target, "columns_from_path", name) ||
+           mentions(target, "metadata_fields", name);
 }
 
 /* Whether the job reads the same input into the same columns as before. If not, sets `msg`. */
@@ -718,6 +738,8 @@ int apply_load_job_position(struct state *state, const struct command_job_step *
     struct job *job = find_running(state, &command->batch);
     if (job == NULL)
         return fail_stale(&result->msg);
+    if (state_has(state, FEATURE_MESSAGE_ORDER) && job_lacks_partition_limit(job))
+        job->partition_limit = command->batch.range_count;
     /* The topic does not exist, so all of its messages will be later than the job. With a cursor, the other
      * partitions count as new. `start` stays as it is, for a corrected kafka_topic. */
     if (command->batch.range_count == 0) {
@@ -729,10 +751,14 @@ int apply_load_job_position(struct state *state, const struct command_job_step *
     }
     for (uint32_t i = 0; i < command->batch.range_count; i++) {
         const struct job_range *range = &command->batch.ranges[i];
+        const struct job_cursor *old = job_find_cursor(job, range->partition);
         const struct job_cursor cursor = {.partition = range->partition,
                                           .offset = range->from,
                                           .last = range->last,
-                                          .spare = range->spare};
+                                          .spare = range->spare,
+                                          .sequence = old != NULL ? old->sequence : 0,
+                                          .floor =
+                                              old != NULL ? old->floor : (struct job_floor){0}};
         const bool is_new =
             job_lacks_offset(job, range->partition) || job_gains_fingerprint(job, range);
 
@@ -808,6 +834,7 @@ void job_add_batch(struct state *state, const struct job_batch *batch, version_t
         cursor->offset = batch->ranges[i].to;
         cursor->last = batch->ranges[i].last;
         cursor->spare = batch->ranges[i].spare;
+        cursor->sequence = batch->ranges[i].sequence;
     }
     if (version != 0)
         job->last_version = version;

@@ -330,6 +330,8 @@ static int propose_job(struct op_call *call, struct tg_errmsg *msg)
         call->draft.job.lake.keep_dropped_partitions)
         err = state_require_level(op_state(call), FEATURE_KEPT_PARTITIONS,
                                   "keep_dropped_partitions for a database", msg);
+    if (err == 0 && properties_get(&call->draft.job.targets[0].headers, "metadata") != NULL)
+        err = state_require_level(op_state(call), FEATURE_MESSAGE_ORDER, "INCLUDE METADATA", msg);
     call->request.done = on_applied;
     if (err == 0)
         op_submit(call, &command);

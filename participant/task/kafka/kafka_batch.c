@@ -12,6 +12,7 @@
 #include "formats/convert/debezium.h"
 #include "formats/text/frame.h"
 #include "participant/task/kafka/kafka_fetch.h"
+#include "participant/task/kafka/kafka_merge.h"
 #include "participant/task/kafka/kafka_probe.h"
 
 #define REPOSITION                                                                                \
@@ -34,10 +35,11 @@ struct partition_state {
     /* The cursor's `last` and `spare`. If the cursor has neither, `known` is the first message of this
      * batch. In a probe, `known` is the latest message found so far before range->from. */
     struct job_fingerprint known, spare;
-    int64_t low, high; /* the offsets [low, high) that a probe has yet to search for `known` */
-    int64_t fetched;   /* where fetch_each() last began to read */
-    bool is_same_log;  /* `known` or `spare` was found again */
-    bool has_keys;     /* otherwise the topic cannot be compacted */
+    struct job_floor floor; /* the cursor's */
+    int64_t low, high;      /* the offsets [low, high) that a probe has yet to search for `known` */
+    int64_t fetched;        /* where fetch_each() last began to read */
+    bool is_same_log;       /* `known` or `spare` was found again */
+    bool has_keys;          /* otherwise the topic cannot be compacted */
     bool responded;
     bool reached_end;
 };
@@ -45,6 +47,7 @@ struct partition_state {
 struct batch {
     struct task *task;
     struct kafka_fetch fetch;
+    struct kafka_merge *merge; /* if set, messages come from it, and `fetch` has no partition */
     struct load_source source;
     struct partition_state partitions[JOB_CURSORS_MAX];
     uint32_t responded; /* counts of partitions */
@@ -55,16 +58,18 @@ struct batch {
     size_t charged;      /* KAFKA_PREFETCH_BYTES or 0 */
     uint64_t backlog_ms; /* when it last had a backlog */
     uint64_t messages;
-    int64_t step;        /* how many offsets a probe's search steps back at most */
-    bool is_extended;    /* it continues past its interval while messages arrive */
-    uint64_t message_ms; /* when the last one did; only if is_extended */
+    int64_t step;                   /* how many offsets a probe's search steps back at most */
+    bool is_extended;               /* it continues past its interval while messages arrive */
+    uint64_t message_ms;            /* when the last one did; only if is_extended */
+    bool needs_key, needs_sequence; /* the load, of each message */
     bool is_full;
     bool has_ended;
     struct frame_header frame;
     struct slice header; /* what the load has yet to read of the current frame */
     struct slice key, text;
     struct buf tombstone;
-    /* If `bytes` is not 0, the batch has only the messages of this one's partition that precede it. */
+    /* If `bytes` is not 0, the batch has only messages that precede this one: in its partition, or in
+     * the merge. */
     struct frame_header until;
 };
 
@@ -87,7 +92,8 @@ static int next_message(struct batch *b, const rd_kafka_message_t **message, str
     *message = NULL;
     if (atomic_load(&b->task->stop))
         return tg_fail(msg, TG_CANCELED, "the task was stopped");
-    return kafka_fetch_next(&b->fetch, message, msg);
+    return b->merge != NULL ? kafka_merge_next(b->merge, message, &b->fetch.outage, msg)
+                            : kafka_fetch_next(&b->fetch, message, msg);
 }
 
 static int fail_unreachable(const struct batch *b, struct tg_errmsg *msg)
@@ -394,15 +400,44 @@ static void take_message(struct batch *b, struct partition_state *p,
         skip_message(b);
         return;
     }
-    b->key = b->task->options.is_debezium && message->key != NULL
-                 ? slice_of(message->key, MIN(message->key_len, STRING_BYTES_MAX))
-                 : slice_str("");
+    const bool has_key = b->needs_key && message->key != NULL;
+    /* A key that is cut stays too long for any column. */
+    b->key = has_key ? slice_of(message->key, MIN(message->key_len, STRING_BYTES_MAX + 1))
+                     : slice_str("");
     b->frame = (struct frame_header){.bytes = (uint32_t)b->text.len,
                                      .key_bytes = (uint32_t)b->key.len,
                                      .partition = (uint16_t)message->partition,
+                                     .has_key = has_key,
                                      .offset = message->offset,
-                                     .timestamp_ms = rd_kafka_message_timestamp(message, NULL)};
+                                     .timestamp_ms = rd_kafka_message_timestamp(message, NULL),
+                                     .sequence = p->range->sequence};
     b->header = slice_of(&b->frame, sizeof b->frame);
+}
+
+/* Takes a message and gives it its sequence value; see job_cursor. A time in the future would stay with all
+ * later messages of the partition, and make their rows ignore newer changes from other partitions. So the
+ * job pauses at such a message, after a batch with the earlier ones. */
+static int take_in_sequence(struct batch *b, struct partition_state *p,
+                            const rd_kafka_message_t *message, struct tg_errmsg *msg)
+{
+    const int64_t time_ms = kafka_ordering_time(message);
+    const int64_t least = message->offset >= p->floor.offset ? p->floor.sequence : 0;
+
+    if (time_ms == 0 && p->range->to == p->range->from)
+        return tg_fail(
+            msg, TG_CONFLICT,
+            "the message at offset %" PRId64 " of partition %d cannot be ordered: its "
+            "timestamp %" PRId64 " is missing or over an hour ahead of this node's clock; "
+            "correct the clock, or set the topic's message.timestamp.type=LogAppendTime; "
+            "to skip the message, " REPOSITION,
+            message->offset, message->partition, rd_kafka_message_timestamp(message, NULL));
+    if (time_ms == 0) {
+        b->is_full = true;
+        return 0;
+    }
+    p->range->sequence = MAX(p->range->sequence, MAX(time_ms, least));
+    take_message(b, p, message);
+    return 0;
 }
 
 /* Transaction markers and aborted messages may lie between the last message and the end. */
@@ -417,6 +452,7 @@ static void take_end(struct batch *b, struct partition_state *p, int64_t end)
 static int take(struct batch *b, const rd_kafka_message_t *message, struct tg_errmsg *msg)
 {
     struct partition_state *p = &b->partitions[message->partition];
+    int err = 0;
 
     b->responded += !p->responded;
     p->responded = true;
@@ -434,13 +470,22 @@ static int take(struct batch *b, const rd_kafka_message_t *message, struct tg_er
                        "the message at offset %" PRId64
                        " of partition %d exceeds %d bytes; to skip it, " REPOSITION,
                        message->offset, message->partition, FRAME_BYTES_MAX);
-    if (b->until.bytes != 0 && message->offset >= b->until.offset)
+    if (b->until.bytes != 0 && message->partition == b->until.partition &&
+        message->offset >= b->until.offset)
         b->is_full = true;
     else if (message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF)
         take_end(b, p, message->offset);
+    else if (b->needs_sequence)
+        err = take_in_sequence(b, p, message, msg);
     else
         take_message(b, p, message);
-    return b->tombstone.err != 0 ? tg_fail(msg, TG_NOMEM, "out of memory") : 0;
+    return b->tombstone.err != 0 ? tg_fail(msg, TG_NOMEM, "out of memory") : err;
+}
+
+static bool all_have_responded(const struct batch *b)
+{
+    return b->merge != NULL ? kafka_merge_has_begun(b->merge)
+                            : b->responded == b->fetch.active_count;
 }
 
 /* Connecting, or passing a long aborted transaction, can take longer than the interval. Since the next
@@ -454,14 +499,16 @@ static bool time_is_up(const struct batch *b)
 
     if (b->is_extended && elapsed < EXTENDED_MS && now_ms() - b->message_ms < EXTENDED_IDLE_MS)
         return false;
-    return is_due && (b->responded == b->fetch.active_count || elapsed >= RESPONSE_MS ||
+    return is_due && (all_have_responded(b) || elapsed >= RESPONSE_MS ||
                       (b->responded > 0 && b->fetch.outage.text[0] != '\0'));
 }
 
 /* librdkafka's queue fills only while there is a backlog, so idle jobs are not charged for it. Returns
- * false if the batch must end, because a new backlog does not fit. */
+ * false if the batch must end, because a new backlog does not fit. A merge stays charged. */
 static bool follow_backlog(struct batch *b)
 {
+    if (b->merge != NULL)
+        return true;
     if (kafka_fetch_has_backlog(&b->fetch)) {
         b->backlog_ms = now_ms();
         return charge(b, KAFKA_PREFETCH_BYTES) || b->messages == 0;
@@ -469,6 +516,21 @@ static bool follow_backlog(struct batch *b)
     if (b->reached_end == b->fetch.active_count || now_ms() - b->backlog_ms >= QUIET_MS)
         (void)charge(b, 0);
     return true;
+}
+
+/* Checks that the batch may commit. When a topic grows, keys also move between its old partitions. So the
+ * batch must not have a message from after a growth that the leader has yet to learn of. */
+static int end_batch(struct batch *b, struct tg_errmsg *msg)
+{
+    const bool has_response = b->responded > 0 || all_have_responded(b);
+
+    b->has_ended = true;
+    kafka_merge_close(b->merge);
+    b->merge = NULL;
+    const int err = has_response ? verify_logs(b, msg) : fail_unreachable(b, msg);
+    return err == 0 && b->messages > 0 && b->task->order.partition_limit != 0
+               ? kafka_probe_ends(b->fetch.client, b->task, NULL, msg)
+               : err;
 }
 
 /* Waits until there is a frame to read or the batch has ended. */
@@ -479,8 +541,7 @@ static int advance(struct batch *b, struct tg_errmsg *msg)
 
     while (err == 0 && b->text.len == 0 && !b->has_ended) {
         if (b->is_full) {
-            b->has_ended = true;
-            err = b->responded > 0 ? verify_logs(b, msg) : fail_unreachable(b, msg);
+            err = end_batch(b, msg);
         } else if ((err = next_message(b, &message, msg)) == 0 && message != NULL) {
             err = take(b, message, msg);
         } else {
@@ -534,15 +595,18 @@ static int add_partitions(struct batch *b, struct tg_errmsg *msg)
         const struct job_cursor *cursor = &order->cursors[i];
         struct job_range *range = &b->task->reply.batch.ranges[i];
 
-        *range = (struct job_range){cursor->partition, cursor->offset, cursor->offset, cursor->last,
-                                    cursor->spare};
-        if (b->until.bytes != 0 && cursor->partition != b->until.partition)
+        if (cursor->partition < 0 || cursor->partition >= JOB_CURSORS_MAX)
+            return tg_fail(msg, TG_INVALID, "invalid partition %d", cursor->partition);
+        *range = job_range_at(cursor);
+        if (b->merge == NULL && b->until.bytes != 0 && cursor->partition != b->until.partition)
             continue;
-        int err = kafka_fetch_add(&b->fetch, cursor->partition, cursor->offset, msg);
+        const int err = b->merge == NULL
+                            ? kafka_fetch_add(&b->fetch, cursor->partition, cursor->offset, msg)
+                            : 0;
         if (err != 0)
             return kafka_task_error(b->task, err, msg);
-        b->partitions[cursor->partition] =
-            (struct partition_state){.range = range, .known = cursor->last, .spare = cursor->spare};
+        b->partitions[cursor->partition] = (struct partition_state){
+            .range = range, .known = cursor->last, .spare = cursor->spare, .floor = cursor->floor};
     }
     return 0;
 }
@@ -554,6 +618,8 @@ static int load_batch(struct kafka_client *client, struct memory_budget *prefetc
     struct batch *b = tg_must_calloc(1, sizeof *b);
 
     task->options.framed = true;
+    b->needs_key = load_options_needs_part(&task->options, MESSAGE_KEY);
+    b->needs_sequence = load_options_needs_part(&task->options, MESSAGE_SEQUENCE);
     b->is_extended = is_extended;
     b->until = task->fatal_frame;
     task->fatal_frame.bytes = 0;
@@ -565,6 +631,7 @@ static int load_batch(struct kafka_client *client, struct memory_budget *prefetc
     wait_for_memory(b);
     b->began_ms = b->message_ms = b->backlog_ms = now_ms();
     kafka_fetch_open(&b->fetch, client);
+    b->merge = task->order.merges ? kafka_merge_open(client, task) : NULL;
     int err = add_partitions(b, msg);
     if (err == 0)
         err = advance(b, msg);
@@ -574,6 +641,7 @@ static int load_batch(struct kafka_client *client, struct memory_budget *prefetc
     if (err == 0 && b->until.bytes != 0 && b->messages == 0)
         err = TG_DATA_QUALITY;
     buf_close(&b->tombstone);
+    kafka_merge_close(b->merge);
     kafka_fetch_close(&b->fetch);
     (void)charge(b, 0);
     free(b);
@@ -598,8 +666,13 @@ static int load_until_fatal(struct kafka_client *client, struct memory_budget *p
 int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch, struct task *task,
                      struct tg_errmsg *msg)
 {
-    const int err = load_until_fatal(client, prefetch, task, false, msg);
+    const struct properties *headers = &task->order.target.headers;
+    int err = load_options_set_metadata(&task->options, properties_get(headers, "metadata"),
+                                        properties_get(headers, "metadata_fields"), msg);
 
+    task->options.fills_sequence = task->order.fills_sequence;
+    if (err == 0)
+        err = load_until_fatal(client, prefetch, task, false, msg);
     return err == TG_DATA_QUALITY && task->lacks_row
                ? load_until_fatal(client, prefetch, task, true, msg)
                : err;

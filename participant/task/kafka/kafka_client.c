@@ -3,6 +3,7 @@
 #include "participant/task/kafka/kafka_client.h"
 
 #include <netdb.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/bundle.h"
@@ -20,10 +21,8 @@ static const char *const DEFAULTS[][2] = {
     {"enable.metrics.push", "false"},
     {"check.crcs", "true"},
     {"ssl.endpoint.identification.algorithm", "https"},
-    /* Memory: one queue for all partitions, plus one response from each broker. A queued message takes
-     * about 300 bytes besides its text. Brokers exceed fetch.max.bytes for a single larger batch. */
-    {"queued.min.messages", "20000"},
-    {"queued.max.messages.kbytes", "8192"},
+    /* Memory: the queues of limit_queues(), plus one response from each broker. Brokers exceed
+     * fetch.max.bytes for a single larger batch. */
     {"fetch.max.bytes", "1048576"},
     {"receive.message.max.bytes", "67108864"},
     {"fetch.wait.max.ms", "100"},     /* an idle fetch delays the next request to its broker */
@@ -103,6 +102,27 @@ static int set(rd_kafka_conf_t *conf, const char *name, const char *value, struc
     return 0;
 }
 
+/* Divides the memory for fetching ahead among the queues of the fetches. A queued message takes about 300
+ * bytes besides its text. A queue can exceed its limit by what one response has for its partitions. */
+static int limit_queues(rd_kafka_conf_t *conf, uint32_t fetches, struct tg_errmsg *msg)
+{
+    static const struct {
+        const char *name;
+        uint32_t total;
+    } LIMITS[] = {{"queued.min.messages", 20000},
+                  {"queued.max.messages.kbytes", 8192},
+                  {"max.partition.fetch.bytes", 1024 * 1024}};
+    int err = 0;
+
+    for (size_t i = 0; err == 0 && i < sizeof LIMITS / sizeof LIMITS[0]; i++) {
+        char value[16];
+
+        snprintf(value, sizeof value, "%u", LIMITS[i].total / fetches);
+        err = set(conf, LIMITS[i].name, value, msg);
+    }
+    return err;
+}
+
 static int configure(struct kafka_client *client, rd_kafka_conf_t *conf, struct tg_errmsg *msg)
 {
     const struct properties *source = &client->source;
@@ -126,13 +146,15 @@ static int configure(struct kafka_client *client, rd_kafka_conf_t *conf, struct 
 }
 
 int kafka_client_open(struct kafka_client *client, const struct properties *source,
-                      const struct host_policy *hosts, struct tg_errmsg *msg)
+                      const struct host_policy *hosts, uint32_t fetches, struct tg_errmsg *msg)
 {
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
 
     *client = (struct kafka_client){.hosts = hosts, .lock = PTHREAD_MUTEX_INITIALIZER};
     record_copy(properties_record, source, &client->source);
     int err = configure(client, conf, msg);
+    if (err == 0)
+        err = limit_queues(conf, fetches, msg);
     if (err == 0)
         client->handle = rd_kafka_new(RD_KAFKA_CONSUMER, conf, msg->text, sizeof msg->text);
     if (client->handle == NULL) {

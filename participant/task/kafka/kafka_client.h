@@ -23,9 +23,10 @@ struct kafka_client {
 };
 
 /* Does not wait for a connection. Copies `source` and borrows `hosts`. The client must not move, and must
- * be closed also after a failure. Returns 0, TG_INVALID or TG_NOMEM. */
+ * be closed also after a failure. `fetches` is how many will share its memory at a time. Returns 0,
+ * TG_INVALID or TG_NOMEM. */
 int kafka_client_open(struct kafka_client *client, const struct properties *source,
-                      const struct host_policy *hosts, struct tg_errmsg *msg);
+                      const struct host_policy *hosts, uint32_t fetches, struct tg_errmsg *msg);
 /* Turns to the topic of a source that has the same other settings. Returns 0 or TG_INVALID. */
 int kafka_client_set_topic(struct kafka_client *client, const struct properties *source,
                            struct tg_errmsg *msg);

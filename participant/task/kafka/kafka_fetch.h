@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One pass over some partitions, from given offsets. One thread at a time; one fetch per client. */
+/* One pass over some partitions, from given offsets. One thread at a time. The fetches of one client must
+ * have different partitions. */
 #ifndef TG_PARTICIPANT_TASK_KAFKA_KAFKA_FETCH_H
 #define TG_PARTICIPANT_TASK_KAFKA_KAFKA_FETCH_H
 

@@ -16,6 +16,7 @@ enum {
 
 struct probe {
     struct kafka_client *client;
+    struct job_batch *batch; /* gets the ranges; NULL to check only the number of partitions */
     int request_ms;
 };
 
@@ -138,12 +139,18 @@ static bool awaits_topic(const struct msg_task *order)
     return order->takes_fingerprints;
 }
 
-static int probe_once(struct probe *p, struct task *task, struct tg_errmsg *msg)
+static int probe_once(struct probe *p, const struct task *task, struct tg_errmsg *msg)
 {
-    struct job_batch *batch = &task->reply.batch;
+    const uint32_t limit = task->order.partition_limit;
+    struct job_batch *batch = p->batch;
     int count = 0;
     int err = count_partitions(p, &count, msg);
 
+    if (err == 0 && limit != 0 && (uint32_t)count > limit)
+        return tg_fail(msg, TG_STALE, "it has %d partitions, and the job expected %u", count,
+                       limit);
+    if (batch == NULL)
+        return err;
     batch->range_count = 0;
     if (err == TG_NOT_FOUND && awaits_topic(&task->order))
         return 0;
@@ -161,10 +168,11 @@ static int probe_once(struct probe *p, struct task *task, struct tg_errmsg *msg)
     return find_ranges(p, &task->order, batch->ranges, count, msg);
 }
 
-int kafka_probe(struct kafka_client *client, struct task *task, struct tg_errmsg *msg)
+static int run_probe(struct kafka_client *client, const struct task *task, struct job_batch *batch,
+                     struct tg_errmsg *msg)
 {
     const uint64_t began = clock_monotonic_ms(clock_system());
-    struct probe p = {.client = client, .request_ms = REQUEST_MS};
+    struct probe p = {.client = client, .batch = batch, .request_ms = REQUEST_MS};
     struct tg_errmsg cause = {0};
     int err;
 
@@ -183,5 +191,22 @@ int kafka_probe(struct kafka_client *client, struct task *task, struct tg_errmsg
             break;
         rd_kafka_poll(client->handle, PAUSE_MS);
     }
+    return err;
+}
+
+int kafka_probe(struct kafka_client *client, struct task *task, struct tg_errmsg *msg)
+{
+    return run_probe(client, task, &task->reply.batch, msg);
+}
+
+int kafka_probe_ends(struct kafka_client *client, const struct task *task,
+                     int64_t ends[JOB_CURSORS_MAX], struct tg_errmsg *msg)
+{
+    struct job_batch found = {0};
+    const int err = run_probe(client, task, ends != NULL ? &found : NULL, msg);
+
+    for (uint32_t i = 0; err == 0 && ends != NULL && i < found.range_count; i++)
+        ends[i] = found.ranges[i].to;
+    free(found.ranges);
     return err;
 }

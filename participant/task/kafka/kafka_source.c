@@ -46,12 +46,19 @@ static void close_client(void *data)
     free(cached);
 }
 
+/* How many fetches the task has at a time. */
+static uint32_t count_fetches(const struct msg_task *order)
+{
+    return order->merges ? MAX(order->cursor_count, 1) : 1;
+}
+
 static struct buf key_of(const struct msg_task *order)
 {
     struct buf key = BUF_INIT;
 
     if (order->action != TASK_PROBE)
-        buf_printf(&key, "%" PRIu64 " %" PRIu64 " ", order->job, order->generation);
+        buf_printf(&key, "%" PRIu64 " %" PRIu64 " %u ", order->job, order->generation,
+                   count_fetches(order));
     for (uint32_t i = 0; i < order->source.count; i++) {
         const char *name = order->source.list[i].name, *value = order->source.list[i].value;
 
@@ -90,7 +97,8 @@ static int acquire(struct kafka_source *source, const struct msg_task *order,
     (*cached)->key = key;
     (*cached)->opened_ms = clock_monotonic_ms(clock_system());
     (*cached)->closing = (struct thread_pool_item){.run = close_client, .data = *cached};
-    return kafka_client_open(&(*cached)->client, &order->source, source->hosts, msg);
+    return kafka_client_open(&(*cached)->client, &order->source, source->hosts,
+                             count_fetches(order), msg);
 }
 
 /* After an error, the next task starts again from kafka_broker_list. Returns err. */

@@ -250,7 +250,7 @@ static int load(void *shared, struct task *task, struct tg_errmsg *msg)
                          .files = {.next_file = next_file, .ctx = &d},
                          .body = {.read = read_body, .ctx = &d}};
     const char *names = properties_get(&task->order.target.headers, "columns_from_path");
-    int err = names != NULL ? load_names_parse(names, &task->options.path_columns, msg) : 0;
+    int err = names != NULL ? load_names_parse(names, &task->options.extra_columns, msg) : 0;
 
     if (err == 0)
         err = open_client(shared, task, LOAD_RETRY_MS, &d.client, msg);

@@ -95,6 +95,7 @@ static struct job_cursor run(enum task_action action, struct job_cursor cursor, 
         cursor.offset = task.reply.batch.ranges[0].to;
         cursor.last = task.reply.batch.ranges[0].last;
         cursor.spare = task.reply.batch.ranges[0].spare;
+        cursor.sequence = task.reply.batch.ranges[0].sequence;
     }
     msg_task_reply_close(&task.reply);
     return cursor;
@@ -246,6 +247,68 @@ static void test_only_a_backlog_is_charged(void **state)
     assert_int_equal(offset, MESSAGES);
 }
 
+static void test_sequence_never_falls(void **state)
+{
+    (void)state;
+    task.order.fills_sequence = true;
+    task.order.limits.batch_rows = MESSAGES;
+    produce("t", 500);
+    produce("t", 2000);
+    struct job_cursor cursor = run(TASK_LOAD, at(0), NULL);
+
+    assert_int_equal(cursor.sequence, 1000);
+    assert_int_equal((cursor = run(TASK_LOAD, cursor, NULL)).sequence, 1000);
+    assert_int_equal(run(TASK_LOAD, cursor, NULL).sequence, 2000);
+
+    cursor = (struct job_cursor){.offset = MESSAGES, .floor = {2 * MESSAGES, 3000}};
+    assert_int_equal((cursor = run(TASK_LOAD, cursor, NULL)).sequence, 500);
+    assert_int_equal(run(TASK_LOAD, cursor, NULL).sequence, 3000);
+}
+
+static void test_job_pauses_at_a_time_that_cannot_be_ordered(void **state)
+{
+    (void)state;
+    const int64_t now_ms = (int64_t)(clock_wall_us(clock_system()) / 1000);
+
+    task.order.limits.batch_rows = 99;
+    produce("t", now_ms + 2 * 3600 * 1000);
+    produce("t", -1);
+    task.order.fills_sequence = true;
+    const struct job_cursor cursor = run(TASK_LOAD, at(0), NULL);
+
+    assert_int_equal(cursor.offset, MESSAGES);
+    run(TASK_LOAD, cursor, "offset 3 of partition 0 cannot be ordered");
+    run(TASK_LOAD, at(2 * MESSAGES), "offset 6 of partition 0 cannot be ordered");
+    task.order.fills_sequence = false;
+    task.order.limits.batch_rows = 2 * MESSAGES;
+    assert_int_equal(run(TASK_LOAD, cursor, NULL).offset, 3 * MESSAGES);
+}
+
+static void test_batch_fails_if_the_topic_has_grown(void **state)
+{
+    (void)state;
+    const rd_kafka_vu_t fields[] = {{.vtype = RD_KAFKA_VTYPE_TOPIC, .u.cstr = "grown"},
+                                    {.vtype = RD_KAFKA_VTYPE_PARTITION, .u.i32 = 0}};
+    struct job_cursor cursor = at(0);
+
+    assert_int_equal(rd_kafka_mock_topic_create(mock, "grown", 2, 1), 0);
+    assert_null(rd_kafka_produceva(producer, fields, 2));
+    assert_int_equal(rd_kafka_flush(producer, -1), 0);
+    properties_set(&task.order.source, "kafka_topic", "grown");
+    task.order.partition_limit = 2;
+    assert_int_equal(run(TASK_LOAD, cursor, NULL).offset, 1);
+
+    task.order.partition_limit = task.order.cursor_count = 1;
+    task.order.cursors = &cursor;
+    task.reply = (struct msg_task_reply){0};
+    task_run(&task, &source);
+    task.order.cursors = NULL;
+    task.order.cursor_count = 0;
+    assert_int_equal(task.reply.outcome, TASK_RETRY);
+    assert_non_null(strstr(task.reply.error, "it has 2 partitions, and the job expected 1"));
+    msg_task_reply_close(&task.reply);
+}
+
 /* Setting builtin.features fails for a feature that librdkafka was built without. */
 static void test_library_has_logins_and_compressions(void **state)
 {
@@ -268,6 +331,10 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_only_a_backlog_is_charged, setup, teardown),
         cmocka_unit_test_setup_teardown(test_errors_skip_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_sequence_never_falls, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_job_pauses_at_a_time_that_cannot_be_ordered, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_batch_fails_if_the_topic_has_grown, setup, teardown),
         cmocka_unit_test_setup_teardown(test_another_log_is_detected, setup, teardown),
         cmocka_unit_test_setup_teardown(test_another_log_is_detected_before_the_first_message,
                                         setup, teardown),

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The values of one row follow each other in the text, so n values have n + 1 bounds. */
+#include "formats/convert/extra_fields.h"
+
+#include <strings.h>
+
+#include "common/base/check.h"
+#include "common/base/doris_status.h"
+#include "common/base/percent.h"
+#include "common/base/utf8.h"
+#include "common/types/type_binary.h"
+#include "formats/text/frame.h"
+
+void extra_fields_close(struct extra_fields *fields)
+{
+    buf_close(&fields->text);
+    buf_close(&fields->bounds);
+    buf_close(&fields->literals);
+}
+
+static void begin_values(struct extra_fields *fields, uint32_t stride)
+{
+    buf_clear(&fields->text);
+    buf_clear(&fields->bounds);
+    buf_clear(&fields->literals);
+    fields->stride = stride;
+}
+
+/* Returns 0 or TG_NOMEM. */
+static int end_values(struct extra_fields *fields)
+{
+    static const char padding[64];
+
+    buf_append(&fields->text, padding, sizeof padding);
+    return fields->text.err == 0 && fields->bounds.err == 0 && fields->literals.err == 0 ? 0
+                                                                                         : TG_NOMEM;
+}
+
+/* ---- The path of a file ---- */
+
+/* As in Doris, the innermost directory of a name counts, and the file's own name does not. */
+static struct slice find_value(const char *path, const char *name)
+{
+    const size_t len = strlen(name);
+    struct slice value = {0};
+
+    for (const char *end; (end = strchr(path, '/')) != NULL; path = end + 1)
+        if ((size_t)(end - path) > len && strncasecmp(path, name, len) == 0 && path[len] == '=')
+            value = slice_of(path + len + 1, (size_t)(end - path) - len - 1);
+    return slice_equal_str(value, "__HIVE_DEFAULT_PARTITION__") ? slice_str("\\N") : value;
+}
+
+int extra_fields_set_path(struct extra_fields *fields, const struct load_names *names,
+                          const char *path, struct tg_errmsg *msg)
+{
+    struct buf *text = &fields->text;
+    uint32_t bounds[EXTRA_FIELDS_MAX + 1] = {0};
+
+    TG_CHECK(names->count <= EXTRA_FIELDS_MAX);
+    if (names->count == 0)
+        return 0;
+    begin_values(fields, 0);
+    for (uint32_t i = 0; i < names->count; i++) {
+        const struct slice value = find_value(path, names->names[i]);
+
+        if (value.data == NULL)
+            return tg_fail(msg, TG_INVALID, "COLUMNS FROM PATH: the path has no directory %s=VALUE",
+                           names->names[i]);
+        percent_decode(value, false, text);
+        bounds[i + 1] = (uint32_t)text->len;
+        if (text->len > 0 && text->err == 0 && !utf8_valid(text->data, text->len))
+            return tg_fail(msg, TG_INVALID, "COLUMNS FROM PATH: the value of %s is not UTF-8",
+                           names->names[i]);
+    }
+    buf_append(&fields->bounds, bounds, sizeof bounds);
+    return end_values(fields) == 0 ? 0 : tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
+}
+
+/* ---- The metadata of messages ---- */
+
+/* The values of one message, which all of its rows share. */
+struct message_values {
+    uint32_t bounds[EXTRA_FIELDS_MAX + 1];
+    int literal; /* the field that holds the two characters \N, or -1 */
+};
+
+/* Appends a key as text, or in the text form of binary values if it is for a binary column or is not
+ * UTF-8. Returns whether the result reads as NULL although it is not. */
+static bool put_key(struct slice key, bool is_binary, struct buf *out)
+{
+    if (is_binary || !utf8_valid(key.data, key.len)) {
+        binary_append_text(key, out);
+        return false;
+    }
+    buf_append(out, key.data, key.len);
+    return slice_equal_str(key, "\\N");
+}
+
+/* Negative if the message has none. */
+static int64_t number_of(const struct frame_header *header, enum message_part part)
+{
+    switch (part) {
+    case MESSAGE_PARTITION:
+        return header->partition;
+    case MESSAGE_OFFSET:
+        return header->offset;
+    case MESSAGE_TIMESTAMP:
+        return header->timestamp_ms;
+    case MESSAGE_SEQUENCE:
+        return header->sequence;
+    case MESSAGE_KEY:
+        break;
+    }
+    return -1;
+}
+
+static void put_message(const struct row_mapping *mapping, const uint8_t *frame, struct buf *out,
+                        struct message_values *values)
+{
+    const struct frame_header header = frame_header_at(frame);
+
+    values->literal = -1;
+    values->bounds[0] = (uint32_t)out->len;
+    for (uint32_t i = 0; i < mapping->extra_count; i++) {
+        const struct row_field *field = &mapping->fields[mapping->field_count + i];
+        const int64_t number = number_of(&header, field->part);
+
+        if (field->part == MESSAGE_KEY && header.has_key) {
+            const bool is_binary =
+                field->target >= 0 && mapping->targets[field->target].type.kind == TYPE_VARBINARY;
+
+            if (put_key(slice_of(frame + FRAME_HEADER_BYTES, header.key_bytes), is_binary, out))
+                values->literal = (int)(mapping->field_count + i);
+        } else if (number >= 0) {
+            buf_printf(out, "%" PRId64, number);
+        } else {
+            buf_append_str(out, "\\N");
+        }
+        values->bounds[i + 1] = (uint32_t)out->len;
+    }
+}
+
+int extra_fields_set_messages(struct extra_fields *fields, const struct row_mapping *mapping,
+                              const struct field_rows *rows)
+{
+    const uint8_t *frame = rows->frames;
+    struct message_values values = {.literal = -1};
+
+    TG_CHECK(mapping->extra_count <= EXTRA_FIELDS_MAX);
+    begin_values(fields, mapping->extra_count + 1);
+    for (uint32_t row = 0; row < rows->rows; row++) {
+        const uint8_t *previous = frame;
+
+        TG_CHECK(rows->lines[row].data > frame);
+        while (rows->lines[row].data > frame + frame_bytes(frame))
+            frame += frame_bytes(frame);
+        if (row == 0 || frame != previous)
+            put_message(mapping, frame, &fields->text, &values);
+        buf_append(&fields->bounds, values.bounds, fields->stride * sizeof *values.bounds);
+        if (values.literal >= 0) {
+            const struct field_literal literal = {row, (uint32_t)values.literal};
+
+            buf_append(&fields->literals, &literal, sizeof literal);
+        }
+    }
+    return end_values(fields);
+}

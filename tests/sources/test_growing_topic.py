@@ -1,0 +1,109 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Change events from a real Kafka broker whose topic gains partitions."""
+
+import re
+import time
+
+from confluent_kafka import Producer, TopicPartition, admin
+
+import tide
+from change_stream import PLACEHOLDER, ChangeStream, create_table
+from routine_load import Job
+
+ENVELOPE = {"envelope": "debezium"}
+
+
+class Topic(ChangeStream):
+    def __init__(self, kafka, name, partitions):
+        super().__init__(partitions)
+        self.kafka, self.name, self.sent = kafka, name, 0
+        self.time_ms = 1000 * int(time.time())  # within the broker's retention
+        self.admin = admin.AdminClient(kafka.client_config)
+        kafka.create_topic(name, partitions)
+
+    def flush(self):
+        producer = Producer({**self.kafka.client_config, "enable.idempotence": True})
+        for partition, key, value, time_ms in self.records[self.sent :]:
+            producer.produce(self.name, value, key, partition, timestamp=time_ms)
+        assert producer.flush(tide.DEADLINE_S) == 0
+        self.sent = len(self.records)
+
+    def grow(self):
+        self.flush()
+        self.partitions += 1
+        grown = self.admin.create_partitions([admin.NewPartitions(self.name, self.partitions)])
+        grown[self.name].result(tide.DEADLINE_S)
+        tide.wait_until(
+            "Kafka lists the partition",
+            lambda: len(self.admin.list_topics().topics[self.name].partitions) == self.partitions,
+        )
+
+
+def test_topic_grows_while_the_job_is_paused_and_while_it_runs(cluster, kafka):
+    c, r, topic = cluster(1, 3), tide.seeded_random(), Topic(kafka, "growing", 2)
+    c.sql("CREATE DATABASE d")
+    create_table(c, "growing")
+    for k in range(1000):
+        topic.write(k, "first")
+    topic.flush()
+    job = Job(c, kafka.address, "growing", **ENVELOPE)
+    topic.check(job)
+
+    job.control("PAUSE")
+    for k in range(1000):
+        topic.write(k, "second")
+    topic.grow()
+    for k in range(1000):
+        topic.write(k)
+    topic.flush()
+    job.control("RESUME")
+    topic.check(job)
+
+    for step in range(20):
+        topic.write_randomly(r, keys=1000, count=2000)
+        topic.grow() if step % 7 == 3 else topic.flush()
+    topic.check(job)
+
+
+def test_remedy_for_a_job_without_a_sequence_column(cluster, kafka):
+    """Runs the statements of the guide."""
+    c, topic = cluster(), Topic(kafka, "app.public.orders", 1)
+    guide = (tide.SOURCE / "docs/guide/debezium.md").read_text()
+    scripts = re.findall(r"```sql\n(.*?)```", guide.replace("localhost:9092", kafka.address), re.S)
+
+    def run(script):
+        for statement in re.sub(r"--.*", "", script).split(";")[:-1]:
+            c.sql(statement)
+
+    def send(op, keys, total, note):
+        for k in keys:
+            topic.send(k, {"op": op, "after": {"id": k, "total": total, "note": note}})
+        topic.flush()
+
+    def wait_rows(expected):
+        query = "SELECT CAST(total AS INT), note, count(*) FROM shop.orders GROUP BY 1, 2"
+        tide.wait_until("the rows are loaded", lambda: c.sql(query)["data"] == expected)
+
+    def reason():
+        result = c.sql("SHOW ROUTINE LOAD FOR shop.orders_changes")
+        names = [column["name"] for column in result["meta"]]
+        return result["data"][0][names.index("ReasonOfStateChanged")]
+
+    topic.key_column = "id"
+    c.sql("CREATE DATABASE shop")
+    send("r", range(100), 1, "first")
+    run(scripts[0])
+    wait_rows([[1, "first", 100]])
+    for deleted in topic.admin.delete_records([TopicPartition(topic.name, 0, 100)]).values():
+        deleted.result(tide.DEADLINE_S)  # the snapshot has expired
+
+    c.sql("PAUSE ROUTINE LOAD FOR shop.orders_changes")
+    send("u", range(100), 2, "second")
+    topic.grow()
+    send("u", range(100), 3, PLACEHOLDER)
+    c.sql("RESUME ROUTINE LOAD FOR shop.orders_changes")
+    assert "has grown to 2 partitions" in tide.wait_until("the job pauses", reason)
+    wait_rows([[1, "first", 100]])
+    run(next(script for script in scripts if "kafka_time" in script))
+    run(next(script for script in scripts if "REPLACE WITH" in script))
+    wait_rows([[3, "second", 100]])

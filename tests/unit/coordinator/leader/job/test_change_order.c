@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* How the leader keeps change events in order when a topic has several partitions. */
+#include "tests/unit/coordinator/leader/job/job_fixture.h"
+
+#define ENVELOPE   "PROPERTIES ('envelope' = 'debezium', 'desired_concurrent_number' = '2')"
+#define SEQUENCED  "CREATE ROUTINE LOAD j ON s " ENVELOPE
+#define FIRST_ONLY ", 'kafka_partitions' = '0', 'kafka_offsets' = '0'"
+
+static struct job *job(void)
+{
+    return &coordinator_scene_state(&f.scene)->jobs.list[0];
+}
+
+static void create_sequenced_table(void)
+{
+    sql("CREATE TABLE s (k INT PRIMARY KEY, t BIGINT) PROPERTIES ('function_column.sequence_col' = "
+        "'t')");
+}
+
+/* Ends a task, which has read one message of a partition. */
+static void advance(struct call *task, int32_t partition, int64_t sequence)
+{
+    struct job_range range = job_range_at(job_find_cursor(job(), partition));
+
+    range.last = (struct job_fingerprint){range.to++, 1};
+    range.sequence = sequence;
+    answer(task, (struct msg_task_reply){.outcome = TASK_NO_ROWS,
+                                         .batch = {.range_count = 1, .ranges = &range}});
+}
+
+static void test_new_job_needs_a_sequence_column(void **state)
+{
+    (void)state;
+    sql(CREATE ENVELOPE KAFKA(FIRST_ONLY));
+    assert_int_equal(take(TASK_LOAD)->order.partition_limit, 1); /* it precedes the probe */
+    probe(2);
+    expect("SHOW ROUTINE LOAD", "topic x has 2 partitions, and table t has no sequence column");
+    sql("RESUME ROUTINE LOAD FOR j");
+    probe(2);
+    assert_int_equal(job()->state, JOB_PAUSED);
+}
+
+static void test_older_job_continues_until_its_topic_grows(void **state)
+{
+    (void)state;
+    struct job_range three[] = {{.partition = 0}, {.partition = 1}, {.partition = 2}};
+    const char *statements[] = {CREATE ENVELOPE KAFKA(""), CREATE ENVELOPE KAFKA(FIRST_ONLY)};
+
+    for (size_t i = 0; i < 2; i++) {
+        sql(statements[i]);
+        job()->partition_limit = 0; /* as release 0.3.0 created it */
+        probe(2);
+        advance(take(TASK_LOAD), 0, 0);
+        sql("PAUSE ROUTINE LOAD FOR j");
+        sql(ALTER KAFKA(""));
+        sql("RESUME ROUTINE LOAD FOR j");
+        probe(2);
+        const struct call *task = take(TASK_LOAD);
+        assert_true(task->order.partition_limit == 2 && !task->order.fills_sequence);
+        answer(take(TASK_PROBE),
+               (struct msg_task_reply){.outcome = TASK_DONE,
+                                       .batch = {.range_count = 3, .ranges = three}});
+        expect("SHOW ROUTINE LOAD", "has grown to 3 partitions");
+        assert_null(job_find_cursor(job(), 2));
+        sql(ALTER "FROM KAFKA ('kafka_topic' = 'y'" FIRST_ONLY ")");
+        assert_int_equal(job_partition_limit(job()), 1);
+        sql("STOP ROUTINE LOAD FOR j");
+    }
+}
+
+static void test_one_task_merges_until_every_partition_has_delivered(void **state)
+{
+    (void)state;
+    create_sequenced_table();
+    struct call *task = start_routine(SEQUENCED KAFKA(""));
+    assert_true(task->order.fills_sequence && !task->order.merges);
+    assert_int_equal(task->order.partition_limit, 1);
+    probe(2);
+    advance(task, 0, 1000);
+    for (int32_t partition = 0; partition < 2; partition++) {
+        task = take(TASK_LOAD);
+        assert_true(task->order.merges && task->order.cursor_count == 2);
+        assert_int_equal(task->order.partition_limit, 2);
+        advance(task, partition, 2000);
+    }
+    for (int slot = 0; slot < 2; slot++) {
+        task = take(TASK_LOAD);
+        assert_true(!task->order.merges && task->order.cursor_count == 1);
+        assert_int_equal(task->order.cursors[0].sequence, 2000);
+    }
+}
+
+static void test_sequenced_job_reads_all_partitions(void **state)
+{
+    (void)state;
+    create_sequenced_table();
+    sql(SEQUENCED KAFKA(FIRST_ONLY));
+    probe(2);
+    expect("SHOW ROUTINE LOAD", "('kafka_partitions' = '1', 'kafka_offsets' = 'OFFSET_BEGINNING')");
+    sql(ALTER "FROM KAFKA ('kafka_partitions' = '1', 'kafka_offsets' = 'OFFSET_BEGINNING')");
+    sql("RESUME ROUTINE LOAD FOR j");
+    probe(2);
+    assert_int_equal(take(TASK_LOAD)->order.cursor_count, 2);
+}
+
+static void test_new_offset_keeps_the_sequence_as_a_floor(void **state)
+{
+    (void)state;
+    create_sequenced_table();
+    advance(start_routine(SEQUENCED KAFKA("")), 0, 1000);
+    advance(take(TASK_LOAD), 0, 3000);
+    for (int round = 0; round < 2; round++) {
+        sql("PAUSE ROUTINE LOAD FOR j");
+        sql(ALTER "FROM KAFKA ('kafka_partitions' = '0', 'kafka_offsets' = 'OFFSET_BEGINNING')");
+        sql("RESUME ROUTINE LOAD FOR j");
+        probe(1);
+        struct call *task = take(TASK_LOAD);
+        const struct job_cursor *cursor = task->order.cursors;
+        assert_true(cursor->offset == 0 && cursor->sequence == 0);
+        assert_true(cursor->floor.offset == 2 && cursor->floor.sequence == 3000);
+        advance(task, 0, 1000);
+    }
+}
+
+static void test_level_3_gets_no_new_field(void **state)
+{
+    (void)state;
+    create_sequenced_table();
+    fake_consensus_state(f.scene.fake)->feature_level = 3;
+    expect(CREATE "INCLUDE METADATA (KEY AS k)" KAFKA(""), "needs feature level 4");
+    assert_false(start_routine(SEQUENCED KAFKA(""))->order.fills_sequence);
+    sql("STOP ROUTINE LOAD FOR j");
+    sql(CREATE ENVELOPE KAFKA(""));
+    probe(2);
+    assert_int_equal(job()->state, JOB_RUNNING);
+    assert_true(record_level(job_record, job()) <= 3);
+    fake_consensus_state(f.scene.fake)->feature_level = FEATURE_LEVEL_MAX;
+}
+
+static void test_syntax_of_metadata(void **state)
+{
+    (void)state;
+    expect(CREATE "INCLUDE METADATA (HEADERS AS h)" KAFKA(""), "KEY, PARTITION, OFFSET");
+    expect(CREATE "INCLUDE METADATA (KEY AS a, KEY AS b)" KAFKA(""), "at most once");
+    sql(CREATE "INCLUDE METADATA (offset AS `o,1`, Key AS k), WHERE k > 1" KAFKA(""));
+    expect("SHOW ROUTINE LOAD", "metadata:offset,key,metadata_fields:`o,1`,`k`");
+    sql("PAUSE ROUTINE LOAD FOR j");
+    sql(ALTER "INCLUDE METADATA (SEQUENCE AS s)");
+    expect("SHOW ROUTINE LOAD", "metadata:sequence,metadata_fields:`s`");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_new_job_needs_a_sequence_column, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_older_job_continues_until_its_topic_grows, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_one_task_merges_until_every_partition_has_delivered,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_sequenced_job_reads_all_partitions, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_new_offset_keeps_the_sequence_as_a_floor, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_level_3_gets_no_new_field, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_syntax_of_metadata, setup, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
