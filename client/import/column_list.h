@@ -6,9 +6,9 @@
 #ifndef TG_CLIENT_IMPORT_COLUMN_LIST_H
 #define TG_CLIENT_IMPORT_COLUMN_LIST_H
 
-#include "client/import/type_guess.h"
 #include "common/base/err.h"
 #include "common/types/ids.h"
+#include "formats/text/type_guess.h"
 
 /* The comment of a table whose columns are in another order than the fields it was created from. */
 #define COLUMN_LIST_REORDERED "Created by tidegate load, which moved the key to the front"

@@ -7,7 +7,7 @@
 #define TG_CLIENT_IMPORT_EVOLUTION_H
 
 #include "client/import/column_list.h"
-#include "client/import/growing_type.h"
+#include "formats/text/growing_type.h"
 
 struct evolving_column {
     /* Its kind is 0 for a type such as ENUM or INT UNSIGNED, whose values are left to the load. */

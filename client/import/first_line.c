@@ -11,9 +11,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/import/type_guess.h"
 #include "common/base/check.h"
 #include "common/base/checksum.h"
+#include "formats/text/type_guess.h"
 
 enum { SAMPLE_ROWS = 1000, SAMPLE_CELLS = 64 * 1024, HEADER_ROWS_MAX = 10, WORD_BYTES = 24 };
 

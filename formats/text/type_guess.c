@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Each value excludes the candidate types that do not hold it, and the best remaining one is chosen.
  * Accepts far less than the load parsers do: 007, +49301234 and 12E3 are identifiers, not numbers. */
-#include "client/import/type_guess.h"
+#include "formats/text/type_guess.h"
 
 #include <ctype.h>
 #include <float.h>

@@ -3,8 +3,8 @@
  *
  * A type holds a value if the server's conversion stores the same number, instant or text. The type
  * of a UNIQUE key must also store different texts as different values. */
-#ifndef TG_CLIENT_IMPORT_TYPE_GUESS_H
-#define TG_CLIENT_IMPORT_TYPE_GUESS_H
+#ifndef TG_FORMATS_TEXT_TYPE_GUESS_H
+#define TG_FORMATS_TEXT_TYPE_GUESS_H
 
 #include "common/types/types.h"
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The type of an existing column, which grows until it holds the values of an input. It makes only the
  * changes that MODIFY COLUMN accepts, and only for a value that does not fit as it is. No I/O. */
-#ifndef TG_CLIENT_IMPORT_GROWING_TYPE_H
-#define TG_CLIENT_IMPORT_GROWING_TYPE_H
+#ifndef TG_FORMATS_TEXT_GROWING_TYPE_H
+#define TG_FORMATS_TEXT_GROWING_TYPE_H
 
-#include "client/import/type_guess.h"
 #include "common/base/json.h"
 #include "common/types/type_tree.h"
+#include "formats/text/type_guess.h"
 
 /* New columns and fields in one command. More suggest that the input has data in its names. */
 enum { GROWTH_ADDED_MAX = 100 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An existing scalar widens at each value that it does not hold, by as little as possible, so the result
  * does not depend on the order of the rows. A new field gets its type as a column of a new table does. */
-#include "client/import/growing_type.h"
+#include "formats/text/growing_type.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An inferred type holds its values, and that of a key keeps them different. */
-#include "client/import/type_guess.h"
+#include "formats/text/type_guess.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
