@@ -14,7 +14,8 @@ enum {
     JOB_PATHS_MAX = 2048,
     JOB_URL_BYTES_MAX = 4096,
     JOB_ERROR_URL_BYTES = 512,
-    JOB_TASKS_MAX = 64, /* of one job at a time */
+    JOB_TASKS_MAX = 64,    /* of one job at a time */
+    JOB_CHANGES_MAX = 100, /* columns that a job adds or widens each time "evolve" is set */
     EXPORT_LOCATION_BYTES = 512,
     EXPORT_FOLDER_BYTES = NAME_BYTES + 21, /* a table's name, a separator and its id */
     EXPORT_EXCLUDED_BYTES = 8192,
@@ -109,14 +110,16 @@ RECORD_DECLARE(job_path, JOB_PATH_FIELDS);
     F(LIST(RECORD(job_path), path_count, JOB_PATHS_MAX), paths)
 RECORD_DECLARE(job_target, JOB_TARGET_FIELDS);
 
-#define JOB_LIMITS_FIELDS(F)                                                    \
-    F(UINT(uint64_t), tasks)         /* at a time; 0 for one per participant */ \
-    F(UINT(uint64_t), batch_seconds) /* or the interval of an export */         \
-    F(UINT(uint64_t), batch_rows)                                               \
-    F(UINT(uint64_t), batch_bytes)                                              \
-    F(UINT(uint64_t), error_rows)      /* UINT64_MAX for any number */          \
-    F(UINT(uint64_t), error_ratio)     /* up to JOB_RATIO_ONE */                \
-    F(UINT(uint64_t), timeout_seconds) /* of a Broker Load */
+#define JOB_LIMITS_FIELDS(F)                                                          \
+    F(UINT(uint64_t), tasks)         /* at a time; 0 for one per participant */       \
+    F(UINT(uint64_t), batch_seconds) /* or the interval of an export */               \
+    F(UINT(uint64_t), batch_rows)                                                     \
+    F(UINT(uint64_t), batch_bytes)                                                    \
+    F(UINT(uint64_t), error_rows)      /* UINT64_MAX for any number */                \
+    F(UINT(uint64_t), error_ratio)     /* up to JOB_RATIO_ONE */                      \
+    F(UINT(uint64_t), timeout_seconds) /* of a Broker Load */                         \
+    F(SINCE(4, BOOL), evolves)         /* a Routine Load may add and widen columns */ \
+    F(SINCE(4, RANGE(uint32_t, 0, JOB_CHANGES_MAX)), changes_left) /* how many */
 RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
 
 /* The subfolder through which readers open a table once another table has the name of its folder. */

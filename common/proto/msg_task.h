@@ -6,6 +6,7 @@
 
 #include "common/catalog/job.h"
 #include "common/catalog/partition.h"
+#include "common/catalog/schema_change.h"
 #include "common/proto/message.h"
 
 enum {
@@ -101,7 +102,9 @@ RECORD_DECLARE(export_name, EXPORT_NAME_FIELDS);
     /* Routine Load of change events: see change_order.h. */                                      \
     F(ADDED(UINT(uint32_t)), partition_limit) /* a batch fails with more; 0 for any */            \
     F(ADDED(BOOL), fills_sequence)            /* with job_cursor.sequence */                      \
-    F(ADDED(BOOL), merges)                    /* it reads all partitions, by timestamp */
+    F(ADDED(BOOL), merges)                    /* it reads all partitions, by timestamp */         \
+    /* Routine Load: if not 0, the task repeats a batch of at most this many messages. */         \
+    F(ADDED(UINT(uint64_t)), repeated)
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {
@@ -109,12 +112,13 @@ enum task_outcome {
     TASK_DONE,
     TASK_NO_ROWS, /* a Routine Load committed nothing; the leader logs any progress */
     TASK_RETRY,   /* failed, or its outcome is unknown */
-    TASK_FAILED   /* and would fail again */
+    TASK_FAILED,  /* and would fail again */
+    TASK_EVOLVE   /* a Routine Load committed nothing, because the table has to change first */
 };
 
 /* Errors: TG_BUSY (not started) and TG_NOT_FOUND (no such task). */
 #define MSG_TASK_REPLY_FIELDS(F)                                                            \
-    F(RANGE(enum task_outcome, 0, TASK_FAILED), outcome)                                    \
+    F(RANGE(enum task_outcome, 0, TASK_EVOLVE), outcome)                                    \
     F(CHARS(TG_ERRMSG_MAX), error)                                                          \
     F(RECORD(job_batch), batch) /* while it runs, only counts.bytes */                      \
     F(UINT(uint32_t), loads)    /* that it added to the transaction of a Broker Load */     \
@@ -124,7 +128,11 @@ enum task_outcome {
     F(ADDED(UINT(uint64_t)), due_in_ms)         /* until a snapshot expires; 0 for never */ \
     F(ADDED(BUF(JOB_URL_BYTES_MAX)), metadata_url)                                          \
     F(ADDED(BUF(TASK_METADATA_BYTES_MAX)), metadata)                                        \
-    F(ADDED(BOOL), may_retry) /* after TASK_FAILED: the cause may pass, so the job need not pause */
+    F(ADDED(BOOL),                                                                          \
+      may_retry) /* after TASK_FAILED: the cause may pass, so the job need not pause */     \
+    /* TASK_EVOLVE: the change, and the id of the schema for which it was found. */         \
+    F(ADDED(RECORD(schema_change)), change)                                                 \
+    F(ADDED(UINT(uint32_t)), schema)
 MESSAGE_DECLARE(msg_task_reply, MSG_TASK_REPLY_FIELDS);
 
 #endif

@@ -13,6 +13,7 @@
 #include "common/types/type_binary.h"
 #include "common/types/type_tree.h"
 #include "formats/convert/big_number.h"
+#include "formats/convert/schema_evolution.h"
 #include "sql/expr/civil_time.h"
 
 enum {
@@ -473,6 +474,22 @@ static const char *put_column(struct decoder *d, const struct row_target *column
         d, (struct place){schema, type_is_nested(column->type) ? column->tree : &scalar, 0}, value);
 }
 
+/* Passes on a field that has no column, as it is. The reader of the rows lists it as new. */
+static const char *put_unknown(struct decoder *d, struct slice name, const struct json_value *value)
+{
+    if (d->mapping->evolution == NULL)
+        return "is not a column of the table; add or rename the column with ALTER TABLE";
+    const char *refusal = schema_evolution_refuse_name(d->mapping->evolution, name);
+
+    if (refusal != NULL)
+        return json_value_kind(value) != JSON_NULL ? refusal : NULL;
+    json_append_string(d->out, name);
+    buf_append_u8(d->out, ':');
+    json_value_print(value, d->out);
+    buf_append_u8(d->out, ',');
+    return NULL;
+}
+
 static int put_row(struct decoder *d, const struct json_value *schema, const struct json_value *row,
                    enum row_kind kind)
 {
@@ -498,12 +515,11 @@ static int put_row(struct decoder *d, const struct json_value *schema, const str
                            "field of INCLUDE METADATA, which the job fills from Kafka; give that "
                            "another name, and add a column for the source's field",
                            SHOWN(name));
-        const char *error =
-            kind == DELETED_KEY && !is_key ? NOT_IN_KEY
-            : column == NULL
-                ? "is not a column of the table; add or rename the column with ALTER TABLE"
-            : schema != NULL && field == NULL ? MISMATCH
-                                              : put_column(d, column, field, value, kind);
+        const char *error = kind == DELETED_KEY && !is_key ? NOT_IN_KEY
+                            : column == NULL               ? put_unknown(d, name, value)
+                            : schema != NULL && field == NULL
+                                ? MISMATCH
+                                : put_column(d, column, field, value, kind);
         if (error != NULL)
             return tg_fail(d->msg, TG_INVALID, "the field `%.*s` %s", SHOWN(name), error);
     }
@@ -552,6 +568,55 @@ static bool changes_key(const struct row_mapping *m, const struct json_value *be
     return false;
 }
 
+/* Whether the table gets the column's values from the source's rows. */
+static bool is_from_source(const struct row_mapping *m, const struct row_field *field)
+{
+    const struct schema_column *column =
+        field->target >= 0 && !field->is_sign ? m->targets[field->target].declared.column : NULL;
+
+    return column != NULL && column->rule != RULE_SEQUENCE && column->default_kind != DEFAULT_NOW &&
+           column->default_kind != DEFAULT_AUTO_INCREMENT;
+}
+
+static bool has_member(const struct json_value *row, const char *wanted)
+{
+    const struct json_value *value;
+    struct json_iter members;
+    struct slice name;
+
+    for (json_iter_init(&members, row); json_iter_member(&members, &name, &value);)
+        if (ascii_equal_nocase(name, wanted))
+            return true;
+    return false;
+}
+
+/* Debezium does not announce a rename. A new column for the new name would lack the values of all
+ * earlier rows, so a field is not taken for new if it has the place of a column that the row lacks. */
+static int check_no_rename(struct decoder *d, const struct json_value *row)
+{
+    const struct row_mapping *m = d->mapping;
+    const struct json_value *value;
+    struct json_iter members;
+    struct slice name;
+    uint32_t next = 0;
+
+    json_iter_init(&members, row);
+    while (members.left <= COLUMNS_MAX && json_iter_member(&members, &name, &value)) {
+        if (find_column(m, name, &next) != NULL)
+            continue;
+        const struct row_field *field = &m->fields[next % m->field_count];
+        while (field < m->fields + m->field_count && !is_from_source(m, field))
+            field++;
+        if (field < m->fields + m->field_count && !has_member(row, field->name))
+            return tg_fail(d->msg, TG_INVALID,
+                           "the new field `%.*s` has the place of column `%s`, which the event "
+                           "lacks, so the source may have renamed that; rename the column with "
+                           "ALTER TABLE, or else add the new one",
+                           SHOWN(name), field->name);
+    }
+    return 0;
+}
+
 static int put_image(struct decoder *d, const struct json_value *schema,
                      const struct json_value *event, enum row_kind kind)
 {
@@ -562,7 +627,13 @@ static int put_image(struct decoder *d, const struct json_value *schema,
         return tg_fail(d->msg, TG_INVALID,
                        "the event has no row in `%s`; check the source table's replica identity",
                        name);
-    return put_row(d, find_schema(schema, slice_str(name), &(struct json_iter){0}), row, kind);
+    schema = find_schema(schema, slice_str(name), &(struct json_iter){0});
+    if (d->mapping->evolution != NULL && kind != DELETED_ROW) {
+        if (check_no_rename(d, row) != 0)
+            return TG_INVALID;
+        schema_evolution_begin_row(d->mapping->evolution, schema);
+    }
+    return put_row(d, schema, row, kind);
 }
 
 /* Removes what JsonConverter wraps a key or a value in. Sets *schema if there is one. */

@@ -243,6 +243,15 @@ void error_log_add_malformed(struct error_log *log, const char *reason, struct s
     add(log, reason, line, log->stops_at_bad_row && log->reject == NULL);
 }
 
+void error_log_fail(struct error_log *log, const char *reason, struct slice line)
+{
+    if (log->fatal.text[0] != '\0')
+        return;
+    log->fatal_frame = error_log_find_frame(log, line);
+    tg_fail(&log->fatal, TG_DATA_QUALITY, FRAME_POSITION_FORMAT "%s", log->fatal_frame.partition,
+            log->fatal_frame.offset, reason);
+}
+
 static int write_file(const char *path, const struct buf *text)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);

@@ -4,12 +4,15 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/base/memory_account.h"
+#include "formats/convert/connect_type.h"
 #include "formats/convert/debezium.h"
 #include "formats/convert/json_rows.h"
+#include "formats/convert/schema_evolution.h"
 #include "formats/text/body_signature.h"
 #include "formats/text/frame.h"
 
@@ -49,7 +52,8 @@ struct json_parser {
     struct slice array_line;
     struct json_rows *rows;
     const struct row_mapping *mapping;
-    struct buf event; /* the rows of a change event, as JSON */
+    struct buf event;                /* the rows of a change event, as JSON */
+    const struct json_value *schema; /* Kafka Connect's, of the current message; or NULL */
 };
 
 int json_parser_open(const struct row_mapping *mapping, const struct load_options *options,
@@ -178,6 +182,25 @@ static const char *apply_root(const struct json_parser *p, const struct json_val
     return *value == NULL ? "JSON Root not found." : NULL;
 }
 
+/* See schema_evolution_end_row. */
+static int end_row(struct json_parser *p, const struct json_value *row, struct slice line)
+{
+    struct schema_evolution *evolution = p->mapping->evolution;
+
+    return evolution != NULL ? schema_evolution_end_row(evolution, row, line) : 0;
+}
+
+/* Adds a row of the current document, unless the table has to change first. */
+static int add_row(struct json_parser *p, const struct json_value *row, struct slice line)
+{
+    if (p->mapping->evolution != NULL && !p->options->is_debezium)
+        schema_evolution_begin_row(p->mapping->evolution,
+                                   connect_type_rows(p->schema, &p->options->json_root));
+    const int left_out = end_row(p, row, line);
+
+    return left_out != 0 ? MIN(left_out, 0) : json_rows_add(p->rows, row, line);
+}
+
 /* Adds elements of the current array until it ends or the batch is full. */
 static int continue_array(struct json_parser *p)
 {
@@ -191,10 +214,17 @@ static int continue_array(struct json_parser *p)
         }
         const struct json_value *row = element;
         const char *error = p->root_per_element ? apply_root(p, &row) : NULL;
-        err = error == NULL ? json_rows_add(p->rows, row, p->array_line)
+        err = error == NULL ? add_row(p, row, p->array_line)
                             : json_rows_reject(p->rows, element, p->array_line, error);
     }
     return err;
+}
+
+static const struct json_value *last_element(const struct json_value *array)
+{
+    const size_t count = json_value_count(array);
+
+    return count > 0 ? json_value_at(array, count - 1) : NULL;
 }
 
 /* Replaces the current document with the array of its rows. */
@@ -217,13 +247,17 @@ static int add_event(struct json_parser *p, struct slice line)
     message.key = p->key_doc != NULL ? json_doc_root(p->key_doc) : NULL;
     buf_clear(&p->event);
     int err = debezium_decode(p->mapping, &message, &p->event, &event, &reason);
+    const int parse_err =
+        err == 0 ? json_doc_parse(p->event.data, p->event.len, p->pool, &p->doc, NULL) : 0;
+    if (err == TG_NOMEM || parse_err != 0)
+        return err != 0 ? err : parse_err;
+    const int left_out = end_row(p, err == 0 ? last_element(json_doc_root(p->doc)) : NULL, line);
+    if (left_out != 0)
+        return MIN(left_out, 0);
     if (err == TG_SYNTAX)
         return json_rows_add_bad(p->rows, excerpt(line), "%s", reason.text);
     if (err == TG_INVALID)
         return json_rows_reject(p->rows, NULL, line, reason.text);
-    if (err != 0 ||
-        (err = json_doc_parse(p->event.data, p->event.len, p->pool, &p->doc, NULL)) != 0)
-        return err;
     message_summary_add_event(json_rows_summary(p->rows), p->frame.timestamp_ms, p->frame.offset,
                               event.snapshot_id);
     if (event.origin.op != 0)
@@ -267,7 +301,7 @@ static int add_document(struct json_parser *p, const struct json_value *root, st
         return json_rows_add_bad(p->rows, excerpt(line),
                                  "JSON data is array-object, `strip_outer_array` must be TRUE.");
     }
-    return json_rows_add(p->rows, value, row_line);
+    return add_row(p, value, row_line);
 }
 
 /* ---- by line ---- */

@@ -9,11 +9,15 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/memory_account.h"
+#include "common/base/utf8.h"
+#include "common/catalog/job.h"
 #include "formats/convert/conversion_report.h"
 #include "formats/convert/debezium.h"
 #include "formats/convert/json_flat.h"
+#include "formats/convert/schema_evolution.h"
 
 enum { MEMBERS_MAX = 2048, PADDING = 64, REASON_MAX = 4096 };
 enum { ROW_BYTES_MIN = 4 }; /* assumed input bytes per row; sizes the arrays */
@@ -63,9 +67,10 @@ struct json_rows {
     struct field_literal *literals;
     uint32_t literal_count;
     uint32_t literal_capacity;
-    struct buf changes; /* struct field_change */
-    struct buf events;  /* of struct row_event */
-    uint32_t *seen;     /* per field: the last row_number that set it */
+    struct buf changes;    /* struct field_change */
+    struct buf events;     /* of struct row_event */
+    struct buf new_fields; /* of struct field_new */
+    uint32_t *seen;        /* per field: the last row_number that set it */
     uint32_t row_number;
     uint32_t *name_len; /* per field; UINT32_MAX if no key is to match it */
     uint32_t slot_mask;
@@ -222,6 +227,7 @@ void json_rows_clear(struct json_rows *rows)
     rows->unknown = 0;
     buf_clear(&rows->changes);
     buf_clear(&rows->events);
+    buf_clear(&rows->new_fields);
     rows->text.len = rows->text_front;
     rows->summary = (struct message_summary){.path_count = rows->summary.path_count,
                                              .path_ages = rows->summary.path_ages};
@@ -236,6 +242,7 @@ void json_rows_close(struct json_rows *rows)
     buf_close(&rows->text);
     buf_close(&rows->changes);
     buf_close(&rows->events);
+    buf_close(&rows->new_fields);
     json_flat_close(&rows->flat);
     free(rows->rules);
     json_pool_close(rows->pool);
@@ -365,8 +372,9 @@ struct row_state {
     enum row_fault fault;
     uint32_t field;       /* the field at fault */
     const char *repeated; /* in strict mode, the name of a field whose key is repeated */
-    /* The first unknown key, if the load must keep all fields. Otherwise its data is NULL. */
+    /* The first unknown key that makes the row bad. Without one, its data is NULL. */
     struct slice refused;
+    uint32_t new_fields; /* entries of the row in json_rows.new_fields */
 };
 
 /* Keeps the first fault, but prefers one in the key, which also disqualifies a delete. */
@@ -380,13 +388,15 @@ static void note_fault(const struct json_rows *r, struct row_state *row_state, e
     }
 }
 
-/* Connectors send documents serialized into strings. Any other string is itself the document. */
+/* Connectors send documents serialized into strings. Any other string is itself the document. So is
+ * every string of a load that adds JSON columns, since nobody chose that type for the field. */
 static void append_document_string(struct json_rows *r, uint32_t field, struct slice text)
 {
     const struct field_change change = {r->rows, FIELD_PARSED, r->mapping->fields[field].name,
                                         field};
-    struct json_doc *doc;
-    int err = json_doc_parse(text.data, text.len, r->pool, &doc, NULL);
+    const bool keeps_strings = r->mapping->evolution != NULL && !r->options->documents_as_strings;
+    struct json_doc *doc = NULL;
+    int err = keeps_strings ? TG_SYNTAX : json_doc_parse(text.data, text.len, r->pool, &doc, NULL);
 
     json_doc_close(doc);
     if (err == 0) {
@@ -520,9 +530,27 @@ static bool is_lost(struct slice name, enum json_kind kind)
            (name.len != strlen(DEBEZIUM_DELETED) || !slice_equal_str(name, DEBEZIUM_DELETED));
 }
 
-static bool is_refused(const struct json_rows *r, struct slice name, enum json_kind kind)
+/* Whether a row with this unknown key is bad or needs a new column. */
+static bool must_keep(const struct json_rows *r, struct slice name, enum json_kind kind)
 {
-    return load_options_keeps_fields(r->options) && is_lost(name, kind);
+    return (load_options_keeps_fields(r->options) || r->mapping->evolution != NULL) &&
+           is_lost(name, kind);
+}
+
+/* Lists a key that can become a column, and refuses any other. */
+static void keep_unknown(struct json_rows *r, struct row_state *row_state, struct slice name,
+                         enum json_kind kind)
+{
+    const struct schema_evolution *evolution = r->mapping->evolution;
+
+    if (evolution == NULL || schema_evolution_refuse_name(evolution, name) != NULL) {
+        row_state->refused = name.len > 0 ? name : slice_str("");
+    } else if (row_state->new_fields++ <= JOB_CHANGES_MAX) { /* one more shows the excess */
+        struct field_new field = {.row = r->rows, .kind = kind};
+
+        ascii_copy(field.name, sizeof field.name, name);
+        buf_append(&r->new_fields, &field, sizeof field);
+    }
 }
 
 /* `slot` is the name's in a name_set. */
@@ -543,8 +571,8 @@ static void fill_member(struct json_rows *r, struct row_state *row_state, struct
 
     if (field == FIELD_STRAY_SIGN)
         row_state->stray_delete |= means_delete(text) || json_value_bool(value);
-    if (field == FIELD_UNKNOWN && row_state->refused.data == NULL && is_refused(r, name, kind))
-        row_state->refused = name.len > 0 ? name : slice_str("");
+    if (field == FIELD_UNKNOWN && row_state->refused.data == NULL && must_keep(r, name, kind))
+        keep_unknown(r, row_state, name, kind);
     if (field == FIELD_UNKNOWN)
         note_unknown(r, name, name_set_slot(name), kind);
     if (field < 0)
@@ -664,6 +692,16 @@ static inline bool is_rejected(const struct json_rows *r, const struct row_state
             (r->rules[row_state->field].deletes_need || !may_be_delete(r)));
 }
 
+static void explain_refusal(const struct json_rows *r, struct slice name, struct tg_errmsg *msg)
+{
+    if (r->mapping->evolution == NULL)
+        load_options_refuse_field(r->options, name, msg);
+    else
+        tg_fail(msg, TG_INVALID, "the field `%.*s` %s",
+                (int)utf8_prefix_len(name.data, name.len, NAME_BYTES), (const char *)name.data,
+                schema_evolution_refuse_name(r->mapping->evolution, name));
+}
+
 static int reject_faulty(struct json_rows *r, const struct json_value *value, struct slice line,
                          const struct row_state *row_state)
 {
@@ -679,7 +717,7 @@ static int reject_faulty(struct json_rows *r, const struct json_value *value, st
     if (row_state->refused.data != NULL) {
         struct tg_errmsg msg;
 
-        load_options_refuse_field(r->options, row_state->refused, &msg);
+        explain_refusal(r, row_state->refused, &msg);
         return json_rows_reject(r, value, line, msg.text);
     }
     if (row_state->repeated != NULL) {
@@ -708,6 +746,7 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
     size_t text_before = r->text.len;
     uint32_t literals_before = r->literal_count;
     size_t changes_before = r->changes.len;
+    size_t new_fields_before = r->new_fields.len;
 
     if (json_value_kind(value) != JSON_OBJECT)
         return json_rows_reject(r, value, line, "Not an json object or json array");
@@ -716,13 +755,14 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
         fill_by_paths(r, &row_state, value);
     else
         fill_by_keys(r, &row_state, value);
-    if (r->text.err != 0 || r->changes.err != 0)
+    if (r->text.err != 0 || r->changes.err != 0 || r->new_fields.err != 0)
         return TG_NOMEM;
     fill_absent(r, &row_state);
     if (!row_state.stored || is_rejected(r, &row_state)) {
         r->text.len = text_before;
         r->literal_count = literals_before;
         r->changes.len = changes_before;
+        r->new_fields.len = new_fields_before;
         return !row_state.stored && row_state.refused.data == NULL
                    ? reject_unmatched(r, value, line)
                    : reject_faulty(r, value, line, &row_state);
@@ -761,7 +801,7 @@ static bool put_flat(struct json_rows *r, uint32_t key, const struct flat_value 
         const struct slice name = json_flat_name(&r->flat, key);
 
         note_unknown(r, name, r->ignored_slots[key], value->kind);
-        return !is_refused(r, name, value->kind);
+        return !must_keep(r, name, value->kind);
     }
     if (field == FIELD_STRAY_SIGN)
         return has_text && !means_delete(slice_of(value->text, value->len));
@@ -856,26 +896,28 @@ int json_rows_export(struct json_rows *rows, struct field_rows *out)
         if (r->line_at[i] != 0)
             r->lines[i].data = r->text.data + r->line_at[i] - 1;
     set_path_ages(r);
-    *out = (struct field_rows){.text = (const char *)r->text.data,
-                               .rows = r->rows,
-                               .columns = r->columns,
-                               .begins = r->begins,
-                               .ends = r->ends,
-                               .lines = r->lines,
-                               .bad = r->bad,
-                               .bad_count = r->bad_count,
-                               .literals = r->literals,
-                               .literal_count = r->literal_count,
-                               .changes = (const void *)r->changes.data,
-                               .change_count =
-                                   (uint32_t)(r->changes.len / sizeof(struct field_change)),
-                               .events = (const void *)r->events.data,
-                               .event_count = (uint32_t)(r->events.len / sizeof(struct row_event)),
-                               .ignored = &r->ignored,
-                               .unknown = r->unknown,
-                               .unknown_names = r->unknown_names,
-                               .summary = r->options->framed ? &r->summary : NULL,
-                               .absent_begin = r->absent_begin,
-                               .absent_end = (uint32_t)r->text_front};
+    *out = (struct field_rows){
+        .text = (const char *)r->text.data,
+        .rows = r->rows,
+        .columns = r->columns,
+        .begins = r->begins,
+        .ends = r->ends,
+        .lines = r->lines,
+        .bad = r->bad,
+        .bad_count = r->bad_count,
+        .literals = r->literals,
+        .literal_count = r->literal_count,
+        .changes = (const void *)r->changes.data,
+        .change_count = (uint32_t)(r->changes.len / sizeof(struct field_change)),
+        .events = (const void *)r->events.data,
+        .event_count = (uint32_t)(r->events.len / sizeof(struct row_event)),
+        .ignored = &r->ignored,
+        .unknown = r->unknown,
+        .unknown_names = r->unknown_names,
+        .new_fields = (const void *)r->new_fields.data,
+        .new_field_count = (uint32_t)(r->new_fields.len / sizeof(struct field_new)),
+        .summary = r->options->framed ? &r->summary : NULL,
+        .absent_begin = r->absent_begin,
+        .absent_end = (uint32_t)r->text_front};
     return 0;
 }

@@ -71,6 +71,9 @@ struct row_mapping {
     int ttl_target;
     union type_value ttl_bound;
     uint32_t long_key_count; /* the number of key columns if a key may be too long, otherwise 0 */
+    /* Set by the owner of the mapping if the table is to grow, otherwise NULL. Borrowed. Only for
+     * framed JSON, which one thread parses. */
+    struct schema_evolution *evolution;
 };
 
 /* Whether the load supplies the column, as opposed to leaving it to its default. */

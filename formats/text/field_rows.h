@@ -7,6 +7,8 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/base/json.h"
+#include "common/types/ids.h"
 #include "formats/text/name_set.h"
 
 enum field_bad_kind {
@@ -43,6 +45,13 @@ struct field_change {
     } kind;
     const char *column; /* borrowed from the mapping */
     uint32_t field;
+};
+
+/* A JSON key that matches no field, and has a value other than null. */
+struct field_new {
+    uint32_t row;
+    enum json_kind kind; /* of the value */
+    char name[NAME_BYTES];
 };
 
 /* What tells a repeated change event from that of another row. */
@@ -87,6 +96,8 @@ struct field_rows {
     const struct name_set *ignored; /* names in the input that match no field; may be NULL */
     uint32_t unknown;          /* the values of this batch, other than NULL, that have such names */
     const char *unknown_names; /* some of those, separated by commas */
+    const struct field_new *new_fields; /* only with row_mapping.evolution; ascending by row */
+    uint32_t new_field_count;
     struct slice header; /* the line of names of csv_with_names, in the batch that has skipped it */
     uint8_t *frames;     /* of framed input: the first of the frames that contain all lines */
     const struct message_summary *summary; /* of this batch of framed JSON; otherwise NULL */

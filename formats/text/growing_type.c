@@ -327,7 +327,8 @@ static void add_members(const struct path *path, struct growth *growth,
         if (json_value_kind(value) == JSON_NULL)
             continue;
         struct growing_type *field = find_field(path->node, name, i);
-        if (field == NULL && (field = add_field(path, growth, name)) != NULL)
+        if (field == NULL && !growth->only_declared &&
+            (field = add_field(path, growth, name)) != NULL)
             field->is_inferred = true;
         if (field != NULL) {
             const struct path child = descend(path, field);
@@ -358,13 +359,16 @@ static void add_elements(const struct path *path, struct growth *growth,
 }
 
 /* The text that a load converts. It may be in `scratch`. */
-static struct slice text_of(const struct json_value *value, struct buf *scratch)
+static struct slice text_of(const struct json_value *value, struct growth *growth,
+                            struct buf *scratch)
 {
     if (json_value_kind(value) == JSON_NUMBER || json_value_kind(value) == JSON_STRING)
         return json_value_text(value);
     json_value_print(value, scratch);
-    TG_CHECK_MEMORY(scratch->err == 0);
-    return buf_slice(scratch);
+    if (scratch->err == 0)
+        return buf_slice(scratch);
+    growth->err = tg_fail(&growth->msg, TG_NOMEM, "out of memory");
+    return slice_str("");
 }
 
 /* Makes an inferred node a container at its first value, or adds a scalar to its guess. Returns whether the
@@ -390,7 +394,7 @@ static bool infer(const struct path *path, struct growth *growth, const struct j
                        kind == JSON_STRING   ? VALUE_STRING
                        : kind == JSON_NUMBER ? VALUE_NUMBER
                                              : VALUE_BOOLEAN,
-                       text_of(value, &scratch), growth->zone);
+                       text_of(value, growth, &scratch), growth->zone);
     } else if (is_first) {
         node->type.kind = container;
         if (container == TYPE_ARRAY)
@@ -428,9 +432,9 @@ static void add_json(const struct path *path, struct growth *growth, const struc
              (type.kind == TYPE_ARRAY && kind == JSON_ARRAY))
         add_elements(path, growth, value);
     else if (type_is_nested(type) && kind != JSON_STRING)
-        fail_at_value(path, growth, text_of(value, &scratch), false);
+        fail_at_value(path, growth, text_of(value, growth, &scratch), false);
     else
-        add_text(path, growth, text_of(value, &scratch));
+        add_text(path, growth, text_of(value, growth, &scratch));
     buf_close(&scratch);
 }
 
@@ -489,6 +493,37 @@ bool growing_type_declare(struct growing_type *column, struct growth *growth,
 }
 
 /* ---- The result ---- */
+
+static uint32_t count_nodes(const struct growing_type *node)
+{
+    uint32_t count = 1;
+
+    for (uint32_t i = 0; i < node->count; i++)
+        count += count_nodes(&node->children[i]);
+    return count;
+}
+
+static void fill_tree(const struct growing_type *node, struct type_node *tree)
+{
+    TG_CHECK(!node->is_inferred);
+    tree->type = node->type;
+    tree->size = 1;
+    for (uint32_t i = 0; i < node->count; i++) {
+        struct type_node *child = tree + tree->size;
+
+        memcpy(child->name, node->children[i].name, sizeof child->name);
+        fill_tree(&node->children[i], child);
+        tree->size += child->size;
+    }
+}
+
+struct type_node *growing_type_tree(const struct growing_type *column)
+{
+    struct type_node *tree = tg_must_calloc(count_nodes(column), sizeof *tree);
+
+    fill_tree(column, tree);
+    return tree;
+}
 
 static void print_inferred(const struct path *path, struct growth *growth, struct buf *out)
 {

@@ -18,9 +18,11 @@ struct growth {
     bool allows_misfits;          /* a value that no type holds is left to the load */
     bool allows_rounding;         /* so is one that the load can round */
     bool table_forbids_rounding;  /* so errors do not suggest it */
+    bool
+        only_declared; /* a new field needs a schema; one that only a value has is left to the load */
 
     uint32_t added; /* columns and fields */
-    int err;        /* TG_INVALID or TG_LIMIT once a change is impossible; nothing grows then */
+    int err; /* TG_INVALID or TG_LIMIT once a change is impossible, or TG_NOMEM; nothing grows then */
     struct tg_errmsg msg; /* which change, and why */
 };
 
@@ -51,6 +53,8 @@ bool growing_type_declare(struct growing_type *column, struct growth *growth,
 void growing_type_add_text(struct growing_type *column, struct growth *growth, struct slice text);
 void growing_type_add_json(struct growing_type *column, struct growth *growth,
                            const struct json_value *value);
+/* Returns the nodes of a type in which nothing is inferred. The caller frees them. */
+struct type_node *growing_type_tree(const struct growing_type *column);
 /* Appends the type as SQL. Sets growth->err if no type holds the values of a new field. */
 void growing_type_print(struct growing_type *column, struct growth *growth, struct buf *out);
 

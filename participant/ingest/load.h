@@ -37,6 +37,7 @@
 #include "common/catalog/job.h"
 #include "common/catalog/read_set.h"
 #include "common/catalog/schema.h"
+#include "common/catalog/schema_change.h"
 #include "common/catalog/txn.h"
 #include "common/login/process_list.h"
 #include "common/proto/msg_txn.h"
@@ -179,6 +180,10 @@ struct load_request {
     /* All keys were read from the table, so its AUTO_INCREMENT already avoids them. */
     bool has_stored_keys;
     const struct read_set *reads; /* optional; must be unchanged when the load commits */
+    /* Optional, for framed JSON. If the input needs new or wider columns, the load fails with TG_ALTERED,
+     * and sets this zeroed record to at most `changes_max` clauses. See schema_evolution.h. */
+    struct schema_change *needed_change;
+    uint32_t changes_max;
 
     /* Optional; called on the worker instead of reading `source`. Supplies stored rows.
      * They are written as they are, without defaults, AUTO_INCREMENT or aggregation. */

@@ -21,6 +21,7 @@
 #include "common/base/fair_share.h"
 #include "common/types/type_widen.h"
 #include "formats/convert/row_rules.h"
+#include "formats/convert/schema_evolution.h"
 #include "formats/text/decompressor.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load_pipeline.h"
@@ -329,6 +330,34 @@ static int route(struct load_pipeline *pipeline, const struct field_rows *rows,
     return err;
 }
 
+/* Notes the new fields of the batch. Ends the input at a message that needs too many changes. */
+static void evolve(struct load_pipeline *pipeline, const struct field_rows *rows,
+                   const struct row_batch *batch)
+{
+    struct slice line = {0};
+    struct tg_errmsg reason;
+
+    schema_evolution_add_fields(pipeline->mapping.evolution, rows, batch->selected, batch->count);
+    if (schema_evolution_is_exceeded(pipeline->mapping.evolution, &line, &reason))
+        error_log_fail(&pipeline->log, reason.text, line);
+}
+
+/* Replaces the outcome of the input if the table has to change. That also goes before a bad row, which
+ * the next load finds again. */
+static int request_change(struct load_pipeline *pipeline, int err)
+{
+    const struct schema_evolution *evolution = pipeline->mapping.evolution;
+
+    if (schema_evolution_count(evolution) == 0 || (err != 0 && err != TG_DATA_QUALITY))
+        return err;
+    err = schema_evolution_describe(evolution, pipeline->request->needed_change, &pipeline->msg);
+    if (err != 0)
+        return err;
+    return tg_fail(&pipeline->msg, TG_ALTERED,
+                   "the messages need new or wider columns; the job loads them again after "
+                   "altering the table");
+}
+
 static int consume(void *ctx, const struct field_rows *rows, struct row_batch *batch)
 {
     struct load_pipeline *pipeline = ctx;
@@ -336,6 +365,8 @@ static int consume(void *ctx, const struct field_rows *rows, struct row_batch *b
 
     if (rows->summary != NULL && pipeline->request->summary != NULL)
         message_summary_add(pipeline->request->summary, rows->summary);
+    if (err == 0 && pipeline->mapping.evolution != NULL)
+        evolve(pipeline, rows, batch);
     if (err == 0 && pipeline->on_loop && pipeline->log.rows > 0) /* the log is a file */
         return TG_BUSY;
     if (err == 0 && pipeline->log.fatal.text[0] != '\0')
@@ -400,22 +431,28 @@ static int read_chunks(struct load_pipeline *pipeline, struct client_reader *rea
     return err;
 }
 
+/* The schema with the table's rules, as opposed to those of the load. */
+static const struct schema *table_schema(const struct load_pipeline *pipeline)
+{
+    return pipeline->table_schema.column_count > 0 ? &pipeline->table_schema
+                                                   : &pipeline->plan.schema;
+}
+
 static int read_file(struct load_pipeline *pipeline, const struct load_file *file)
 {
-    const struct chunk_parser_options options = {
-        .load = pipeline->options,
-        .file = file,
-        .mapping = &pipeline->mapping,
-        .schema = pipeline->table_schema.column_count > 0 ? &pipeline->table_schema
-                                                          : &pipeline->plan.schema,
-        .now_us = pipeline->now_us,
-        .chunk_bytes = pipeline->context->chunk_bytes,
-        .text_bytes_max = pipeline->context->body_bytes_max,
-        .tally = &pipeline->tally,
-        .stop = &pipeline->canceled,
-        .consume = consume,
-        .ctx = pipeline,
-        .msg = &pipeline->msg};
+    const struct chunk_parser_options options = {.load = pipeline->options,
+                                                 .file = file,
+                                                 .mapping = &pipeline->mapping,
+                                                 .schema = table_schema(pipeline),
+                                                 .now_us = pipeline->now_us,
+                                                 .chunk_bytes = pipeline->context->chunk_bytes,
+                                                 .text_bytes_max =
+                                                     pipeline->context->body_bytes_max,
+                                                 .tally = &pipeline->tally,
+                                                 .stop = &pipeline->canceled,
+                                                 .consume = consume,
+                                                 .ctx = pipeline,
+                                                 .msg = &pipeline->msg};
     struct decompressor *decompressor = NULL;
     struct parquet_source *parquet = NULL;
     struct client_reader reader;
@@ -577,6 +614,11 @@ static int prepare(struct load_pipeline *pipeline)
     if (err != 0)
         return err;
     apply_rules(pipeline);
+    if (pipeline->request->needed_change != NULL) {
+        TG_CHECK(pipeline->options->framed);
+        pipeline->mapping.evolution = schema_evolution_open(
+            table_schema(pipeline), pipeline->options, pipeline->request->changes_max);
+    }
     if ((err = partitioner_open(&pipeline->partitioner, pipeline->options->partitions,
                                 &pipeline->msg)) == TG_INVALID)
         return err;
@@ -660,6 +702,8 @@ static int write_rows(struct load_pipeline *pipeline)
     if (err != 0)
         return err;
     err = pipeline->source->next_file != NULL ? read_files(pipeline) : read_file(pipeline, &whole);
+    if (pipeline->mapping.evolution != NULL)
+        err = request_change(pipeline, err);
     if (err == 0)
         err = check_quality(pipeline, true);
     if (err == 0 && pipeline->options->is_debezium)
@@ -827,6 +871,7 @@ static void close_stages(struct load_pipeline *pipeline)
     partitioner_close(&pipeline->partitioner);
     event_keys_close(&pipeline->events);
     tablet_router_close(&pipeline->router);
+    schema_evolution_close(pipeline->mapping.evolution);
     row_mapping_close(&pipeline->mapping);
     schema_close(&pipeline->table_schema);
     error_log_close(&pipeline->log);

@@ -205,6 +205,10 @@ int task_load(struct task *task, struct load_request request, struct tg_errmsg *
         request.reject = reject;
         request.store_rejected = store_rejected;
     }
+    if (task->order.limits.evolves) {
+        request.needed_change = &task->reply.change;
+        request.changes_max = task->order.limits.changes_left;
+    }
     call.request = request;
     run_load(&call);
     buf_close(&task->rejected);
@@ -302,7 +306,11 @@ void task_run(struct task *task, const struct task_source *source)
     else if (err == 0)
         err = (is_probe ? source->probe : source->load)(source->ctx, task, &msg);
     load_options_close(&task->options);
-    if (err != 0) {
+    if (task->reply.change.count > 0) {
+        TG_CHECK(err != 0);
+        task->reply.outcome = TASK_EVOLVE;
+        task->reply.schema = task->order.schema;
+    } else if (err != 0) {
         task->reply.outcome = is_permanent(err) ? TASK_FAILED : TASK_RETRY;
         task->reply.may_retry = task->order.kind == EXPORT_JOB && err != TG_CONFLICT;
         snprintf(task->reply.error, sizeof task->reply.error, "%s",

@@ -219,6 +219,13 @@ static int set_property(const struct statement *stmt, const struct named_text *p
     }
     if (job->kind == ROUTINE_LOAD && strcmp(name, "dismiss_snapshot") == 0)
         return dismiss_snapshot(property->value, job, msg);
+    if (job->kind == ROUTINE_LOAD && strcmp(name, "evolve") == 0) {
+        job->limits.evolves = is_in(property->value, "true");
+        job->limits.changes_left = job->limits.evolves ? JOB_CHANGES_MAX : 0;
+        return is_in(property->value, "true false")
+                   ? 0
+                   : tg_fail(msg, TG_INVALID, "'%s' must be true or false", name);
+    }
     if (strcmp(name, "max_filter_ratio") == 0)
         return set_ratio(stmt, property->value, &job->limits, msg);
     if (strcmp(name, "timezone") == 0 && property->value[0] == '\0')
@@ -402,8 +409,29 @@ static int check_database_export(const struct job *job, struct tg_errmsg *msg)
     return 0;
 }
 
+/* A new column gets its values only if the job's fields are the table's columns, matched by name. */
+static int check_evolve(const struct job *job, struct tg_errmsg *msg)
+{
+    const struct properties *headers = &job->targets[0].headers;
+    const char *format = properties_get(headers, "format");
+
+    if (format != NULL ? is_in(format, "csv") : !job_has_envelope(job))
+        return tg_fail(msg, TG_INVALID,
+                       "job %s cannot have 'evolve', because the fields of CSV have no names; set "
+                       "another 'format'",
+                       job->name);
+    if (properties_get(headers, "jsonpaths") != NULL || properties_get(headers, "columns") != NULL)
+        return tg_fail(msg, TG_INVALID,
+                       "job %s cannot have 'evolve', because its jsonpaths or COLUMNS would leave "
+                       "out a new field; use a job without them",
+                       job->name);
+    return 0;
+}
+
 static int check_source(struct job *job, struct tg_errmsg *msg)
 {
+    if (job->limits.evolves && check_evolve(job, msg) != 0)
+        return TG_INVALID;
     if (job->lake.is_database && check_database_export(job, msg) != 0)
         return TG_INVALID;
     if (job->kind == ROUTINE_LOAD)

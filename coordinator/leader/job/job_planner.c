@@ -10,8 +10,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
+#include "common/catalog/declared_type.h"
 #include "coordinator/leader/job/change_order.h"
 #include "coordinator/leader/job/export_planner.h"
 #include "coordinator/leader/job/export_withdrawal.h"
@@ -135,6 +137,56 @@ static void take_listing(const struct job_view *view, struct job_planner *planne
         planner->bytes += reply->objects[i].bytes;
 }
 
+/* Describes the change for the audit trail, like the statement that would make it. */
+static void note_change(const struct job_view *view, const struct job *job,
+                        const struct schema_change *change, struct audit_note *note)
+{
+    const struct table *table = catalog_live_table(&view->state->catalog, job->targets[0].table);
+    char object[AUDIT_OBJECT_BYTES];
+    struct buf detail = BUF_INIT;
+
+    snprintf(object, sizeof object, "%s.%s",
+             catalog_stored_database(&view->state->catalog, table->db)->name, table->name);
+    buf_printf(&detail, "by Routine Load %s:", job->name);
+    for (uint32_t i = 0; i < change->count && detail.len < AUDIT_DETAIL_BYTES; i++) {
+        const struct schema_column *column = &change->list[i].column;
+
+        buf_printf(&detail, "%s %s COLUMN ", i > 0 ? "," : "",
+                   change->list[i].action == COLUMN_ADD ? "ADD" : "MODIFY");
+        ascii_backquote(column->name, &detail);
+        buf_append_u8(&detail, ' ');
+        if (declared_type_is_timestamp(column))
+            buf_printf(&detail, "TIMESTAMP(%u)", column->type.scale);
+        else
+            schema_print_type(column, &detail);
+    }
+    TG_CHECK_MEMORY(buf_cstr(&detail) != NULL);
+    audit_note_init(note, "alter_columns", "", object, buf_cstr(&detail));
+    buf_close(&detail);
+}
+
+/* Proposes the change that a task has asked for. The slot's next task reads no more messages than this
+ * one did. It thus commits at once, and even if later messages keep bringing new fields. */
+static void evolve_table(const struct job_view *view, struct job_planner *planner,
+                         struct job_slot *slot, const struct msg_task_reply *reply)
+{
+    const struct job *job = job_of(view, planner);
+    struct command command = {.type = COMMAND_LOAD_JOB_EVOLVE,
+                              .job_step = {.batch = {.job = job->id, .generation = job->generation},
+                                           .change = reply->change, /* borrowed */
+                                           .schema = reply->schema}};
+
+    if (catalog_live_table(&view->state->catalog, job->targets[0].table) == NULL)
+        return;
+    for (uint32_t i = 0; i < reply->batch.range_count; i++)
+        slot->repeated += (uint64_t)(reply->batch.ranges[i].to - reply->batch.ranges[i].from);
+    slot->due_ms = view->now_ms + JOB_BACKOFF_MS;
+    memcpy(command.user, job->owner, sizeof command.user);
+    note_change(view, job, &reply->change, &command.note);
+    planner->proposals++;
+    view->propose(view->data, &command);
+}
+
 static void finish_task(const struct job_view *view, struct job_planner *planner,
                         struct job_slot *slot, const struct msg_task_reply *reply)
 {
@@ -151,6 +203,8 @@ static void finish_task(const struct job_view *view, struct job_planner *planner
         slot->done = true;
         planner->loads += reply->loads;
         job_counts_add(&planner->counts, &reply->batch.counts);
+    } else if (reply->outcome == TASK_EVOLVE) {
+        evolve_table(view, planner, slot, reply);
     } else if (reply->outcome == TASK_NO_ROWS && advances) {
         if (reply->error[0] != '\0')
             memcpy(planner->bad_row, reply->error, sizeof planner->bad_row);
@@ -201,6 +255,8 @@ void job_planner_applied(const struct job_view *view, struct job_planner *planne
     if (result != NULL && result->err == TG_DATA_QUALITY)
         job_give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s%s%s", result->msg.text,
                     planner->bad_row[0] != '\0' ? "; first error: " : "", planner->bad_row);
+    else if (result != NULL && planner->kind == ROUTINE_LOAD && result->err == TG_REFUSED)
+        job_give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", result->msg.text);
     else if (result != NULL && result->err != 0)
         memcpy(planner->error, result->msg.text, sizeof planner->error);
 }
@@ -308,12 +364,14 @@ static void plan_routine(const struct job_view *view, struct job_planner *planne
         order.slot = slot;
         order.cursor_count = count;
         order.cursors = cursors;
+        order.repeated = planner->slots[slot].repeated;
         if (is_caught_up)
             hasten_probe(&planner->slots[JOB_PROBE_SLOT], job_idle_probe_ms(view, job),
                          job_scatter(job));
         else
             job_start_task(view, planner, order);
         planner->slots[slot].is_caught_up = is_caught_up;
+        planner->slots[slot].repeated = 0;
     }
     if (!is_failing)
         planner->error[0] = '\0';

@@ -26,6 +26,7 @@ struct job_slot {
     uint64_t started_ms;
     bool awaits_reply;
     bool is_caught_up; /* Routine Load: it has no task until a probe finds messages */
+    uint64_t repeated; /* Routine Load: for the order of its next task */
     uint32_t failures; /* in a row */
     uint64_t due_ms;   /* of the next request */
     /* Broker Load: a part of one listing. */

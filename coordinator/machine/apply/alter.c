@@ -15,6 +15,7 @@
 #include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/table_schemas.h"
+#include "coordinator/machine/state/txn_access.h"
 #include "coordinator/machine/state/views.h"
 
 enum { SCHEMA_BYTES_MAX = 2 * 1024 * 1024 /* encoded, so that it fits in a response */ };
@@ -116,27 +117,22 @@ static void keep_sequence_not_null(const struct schema *old, struct schema *draf
         draft->columns[after].nullable = old->columns[before].nullable;
 }
 
-int apply_alter_columns(struct state *state, const struct command_alter_schema *command,
-                        struct apply_result *result)
+static int alter_columns(struct state *state, struct table *table,
+                         const struct schema_change *change, struct apply_result *result)
 {
-    struct database *database;
-    struct table *table;
     struct schema draft;
-    int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
 
-    if (err != 0 || (err = catalog_find_table(database, command->table, &table, &result->msg)) != 0)
-        return err;
     result->table = table->id;
     table_draft_schema(table, &table->schema, &draft);
     int applied =
-        schema_change_apply(&command->change, state_wall_us(state),
-                            state_has(state, FEATURE_NESTED_CHANGES), &draft, &result->msg);
+        schema_change_apply(change, state_wall_us(state), state_has(state, FEATURE_NESTED_CHANGES),
+                            &draft, &result->msg);
     TG_CHECK_MEMORY(applied != TG_NOMEM);
-    record_ttl_zone(state, table, &command->change.ttl, &draft);
+    record_ttl_zone(state, table, &change->ttl, &draft);
     if (applied > 0)
         keep_sequence_not_null(&table->schema, &draft);
     result->repeated = applied == 0;
-    err = applied > 0 ? check_draft(state, table, &draft, &result->msg) : applied;
+    const int err = applied > 0 ? check_draft(state, table, &draft, &result->msg) : applied;
     if (err != 0 || applied == 0) {
         schema_close(&draft);
         return err;
@@ -155,6 +151,93 @@ int apply_alter_columns(struct state *state, const struct command_alter_schema *
     result->time_us = txn->commit_us;
     return 0;
 }
+
+int apply_alter_columns(struct state *state, const struct command_alter_schema *command,
+                        struct apply_result *result)
+{
+    struct database *database;
+    struct table *table;
+    int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
+
+    if (err != 0 || (err = catalog_find_table(database, command->table, &table, &result->msg)) != 0)
+        return err;
+    return alter_columns(state, table, &command->change, result);
+}
+
+/* ---- Changes by a Routine Load ---- */
+
+static bool has_column(const struct schema *schema, const char *name)
+{
+    return schema_find(schema, name, strlen(name)) >= 0;
+}
+
+/* A job must not undo what a user did, such as dropping a column of personal data. */
+static int check_not_removed(const struct table *table, const char *name, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < table->history.count; i++)
+        if (has_column(&table->history.list[i].schema, name))
+            return tg_fail(msg, TG_REFUSED,
+                           "the messages have the field `%s`, whose column was dropped or renamed; "
+                           "add the column with ALTER TABLE, or set 'evolve' to false",
+                           name);
+    return 0;
+}
+
+/* Counts the clauses that would take effect. Returns TG_STALE if the task has to look at its messages
+ * again. A new column does not depend on the others, so the tasks of a job need not take turns for those. */
+static int check_clauses(const struct job *job, const struct table *table,
+                         const struct command_job_step *command, uint32_t *count,
+                         struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < command->change.count; i++) {
+        const struct column_change *clause = &command->change.list[i];
+        const bool adds = clause->action == COLUMN_ADD;
+
+        if (!adds && command->schema != table->schema.id)
+            return tg_fail(msg, TG_STALE, "table %s was altered meanwhile", table->name);
+        if (adds && has_column(&table->schema, clause->column.name))
+            continue;
+        if (adds && check_not_removed(table, clause->column.name, msg) != 0)
+            return TG_REFUSED;
+        ++*count;
+    }
+    if (*count > job->limits.changes_left)
+        return tg_fail(msg, TG_STALE, "another task has used the changes that the job may make");
+    return 0;
+}
+
+/* TG_REFUSED means that the job cannot go on. After any other error, a new task tries again. */
+int apply_load_job_evolve(struct state *state, const struct command_job_step *command,
+                          struct apply_result *result)
+{
+    struct job *job = jobs_find_running(state, &command->batch);
+    struct table *table =
+        job != NULL ? catalog_live_table(&state->catalog, job->targets[0].table) : NULL;
+    uint32_t count = 0;
+
+    if (table == NULL || !job->limits.evolves)
+        return tg_fail(&result->msg, TG_STALE, "the job has changed or ended meanwhile");
+    if (txn_check_unpublished(state, table, &result->msg) != 0)
+        return TG_BUSY;
+    int err =
+        state_allows(state, job->owner, PRIV_ALTER, job->db, table->id)
+            ? check_clauses(job, table, command, &count, &result->msg)
+            : tg_fail(&result->msg, TG_DENIED,
+                      "Access denied; the job's owner '%s' needs ALTER_PRIV on it; grant that, "
+                      "or alter the table yourself",
+                      job->owner);
+    if (err == 0)
+        err = alter_columns(state, table, &command->change, result);
+    if (err != 0)
+        return err == TG_STALE ? err
+                               : tg_wrap(&result->msg, TG_REFUSED,
+                                         "could not alter table %s for new messages", table->name);
+    job->limits.changes_left -= count;
+    state->growth_steps += count > 0;
+    return 0;
+}
+
+/* ---- Names ---- */
 
 /* Takes no version. Open loads and reads refer to the table by its id. */
 int apply_rename_table(struct state *state, const struct command_alter_schema *command,

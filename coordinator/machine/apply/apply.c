@@ -182,6 +182,7 @@ uint64_t state_estimate_work(const struct state *state, const struct command *co
                (UINT64_C(1) + state->txns.open.count + state->txns.publishing.count);
     case COMMAND_PARTITION_ADD:
     case COMMAND_LOAD_JOB_COMMIT:
+    case COMMAND_LOAD_JOB_EVOLVE:
     case COMMAND_EXPORT_ROUND:
     case COMMAND_EXPORT_SET:
     case COMMAND_RECYCLE_EXPIRE:

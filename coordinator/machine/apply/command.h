@@ -551,6 +551,7 @@ RECORD_DECLARE(precommit_copy, PRECOMMIT_COPY_FIELDS);
  *
  *     LOAD_JOB_POSITION  sets the offsets that a Routine Load lacks to `from`
  *     LOAD_JOB_ADVANCE   adds a batch without rows to a Routine Load
+ *     LOAD_JOB_EVOLVE    adds and widens columns for a Routine Load, as ALTER_COLUMNS does
  *     LOAD_JOB_RETRY     replaces the transaction of a Broker Load
  *     LOAD_JOB_COMMIT    commits a Broker Load's transaction and finishes the job
  *     EXPORT_ADVANCE     records what a round of an export has committed, and moves its hold
@@ -563,7 +564,9 @@ RECORD_DECLARE(precommit_copy, PRECOMMIT_COPY_FIELDS);
     F(CHARS(TG_ERRMSG_MAX), reason)                                         \
     F(UINT(uint32_t), loads) /* that the transaction must have to commit */ \
     F(UINT(uint32_t), objects)                                              \
-    F(SINCE(2, RECORD(export_progress)), exported)
+    F(SINCE(2, RECORD(export_progress)), exported)                          \
+    F(SINCE(4, RECORD(schema_change)), change)                              \
+    F(SINCE(4, UINT(uint32_t)), schema) /* the id of the one for which `change` was found */
 
 /* ---- The command table ----
  *
@@ -689,6 +692,7 @@ RECORD_DECLARE(precommit_copy, PRECOMMIT_COPY_FIELDS);
         X(LOAD_JOB_COMMIT, 156, job_step, apply_load_job_commit, 1)                                \
         X(LOAD_JOB_FAIL, 157, job_step, apply_load_job_fail, 1)                                    \
         X(LOAD_JOB_CANCEL, 158, job_step, apply_load_job_cancel, 1)                                \
+        X(LOAD_JOB_EVOLVE, 159, job_step, apply_load_job_evolve, 4)                                \
         X(EXPORT_ADVANCE, 245, job_step, apply_export_advance, 2, FREES_SPACE)                     \
         X(EXPORT_ROUND, 246, job_step, apply_export_round, 3, FREES_SPACE)                         \
         X(EXPORT_SET, 247, job_step, apply_export_set, 3, FREES_SPACE)                             \

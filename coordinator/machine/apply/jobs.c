@@ -30,7 +30,7 @@ static int fail_stale(struct tg_errmsg *msg)
     return tg_fail(msg, TG_STALE, "the job has changed or ended meanwhile");
 }
 
-static struct job *find_running(const struct state *state, const struct job_batch *batch)
+struct job *jobs_find_running(const struct state *state, const struct job_batch *batch)
 {
     struct job *job = jobs_find(&state->jobs, batch->job);
     return job != NULL && job->state == JOB_RUNNING && job->generation == batch->generation ? job
@@ -539,7 +539,7 @@ void jobs_lose_name(struct state *state, const struct name_change *old)
 int apply_load_job_fail(struct state *state, const struct command_job_step *command,
                         struct apply_result *result)
 {
-    struct job *job = find_running(state, &command->batch);
+    struct job *job = jobs_find_running(state, &command->batch);
     if (job == NULL)
         return fail_stale(&result->msg);
     job->failed = true;
@@ -670,7 +670,7 @@ static bool add_table_jobs(struct state *state, const struct database *db, uint6
 int apply_export_round(struct state *state, const struct command_job_step *command,
                        struct apply_result *result)
 {
-    struct job *job = find_running(state, &command->batch);
+    struct job *job = jobs_find_running(state, &command->batch);
     const struct database *db =
         job != NULL ? catalog_database_by_id(&state->catalog, job->db) : NULL;
 
@@ -709,7 +709,7 @@ int apply_export_round(struct state *state, const struct command_job_step *comma
 int apply_export_set(struct state *state, const struct command_job_step *command,
                      struct apply_result *result)
 {
-    struct job *job = find_running(state, &command->batch);
+    struct job *job = jobs_find_running(state, &command->batch);
     bool has_purged = false;
 
     if (job == NULL || !job->lake.is_database || job->lake.round.time_us == 0)
@@ -735,7 +735,7 @@ int apply_export_set(struct state *state, const struct command_job_step *command
 int apply_load_job_position(struct state *state, const struct command_job_step *command,
                             struct apply_result *result)
 {
-    struct job *job = find_running(state, &command->batch);
+    struct job *job = jobs_find_running(state, &command->batch);
     if (job == NULL)
         return fail_stale(&result->msg);
     if (state_has(state, FEATURE_MESSAGE_ORDER) && job_lacks_partition_limit(job))
@@ -770,7 +770,7 @@ int apply_load_job_position(struct state *state, const struct command_job_step *
 
 int job_check_batch(const struct state *state, const struct job_batch *batch, struct tg_errmsg *msg)
 {
-    const struct job *job = find_running(state, batch);
+    const struct job *job = jobs_find_running(state, batch);
     bool advances = false;
 
     if (job == NULL)
@@ -823,7 +823,7 @@ static void add_summary(struct job *job, const struct message_summary *summary)
 
 void job_add_batch(struct state *state, const struct job_batch *batch, version_t version)
 {
-    struct job *job = find_running(state, batch);
+    struct job *job = jobs_find_running(state, batch);
 
     for (uint32_t i = 0; i < batch->range_count; i++) {
         struct job_cursor *cursor = job_find_cursor(job, batch->ranges[i].partition);
@@ -866,7 +866,7 @@ int apply_load_job_advance(struct state *state, const struct command_job_step *c
 int apply_load_job_retry(struct state *state, const struct command_job_step *command,
                          struct apply_result *result)
 {
-    struct job *job = find_running(state, &command->batch);
+    struct job *job = jobs_find_running(state, &command->batch);
     struct database *db = job != NULL ? catalog_database_by_id(&state->catalog, job->db) : NULL;
     if (db != NULL && export_may_release_history(state, job)) {
         const struct table *table = catalog_live_table(&state->catalog, job->targets[0].table);
@@ -886,7 +886,7 @@ int apply_load_job_retry(struct state *state, const struct command_job_step *com
 int apply_load_job_commit(struct state *state, const struct command_job_step *command,
                           struct apply_result *result)
 {
-    struct job *job = find_running(state, &command->batch);
+    struct job *job = jobs_find_running(state, &command->batch);
     const struct txn *txn = job != NULL ? txn_table_find(&state->txns, job->txn) : NULL;
     if (txn == NULL || job->outdated || !job_allows(state, job, job->owner, PRIV_LOAD))
         return fail_stale(&result->msg);

@@ -6,6 +6,9 @@
 
 #include "coordinator/machine/apply/apply.h"
 
+/* The batch's job, or NULL unless that is running in the batch's generation. */
+struct job *jobs_find_running(const struct state *state, const struct job_batch *batch);
+
 /* TG_STALE unless the job is running in the batch's generation and each range starts at its cursor.
  * TG_DATA_QUALITY if the batch would exceed the job's error limits. */
 int job_check_batch(const struct state *state, const struct job_batch *batch,

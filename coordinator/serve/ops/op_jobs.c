@@ -8,6 +8,7 @@
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/state/label_verdict.h"
+#include "coordinator/machine/state/txn_access.h"
 #include "coordinator/serve/ops/op_call.h"
 #include "sql/parser/job_settings.h"
 
@@ -314,6 +315,29 @@ static int apply_settings(struct op_call *call, struct tg_errmsg *msg)
     return job_settings_apply(&call->stmt, &call->draft.job, msg);
 }
 
+/* Checks a statement that turns "evolve" on. Each change of the table checks the owner's grant again. */
+static int check_evolve(const struct op_call *call, const struct job *job, struct tg_errmsg *msg)
+{
+    const struct state *state = op_state(call);
+    const struct table *table = catalog_live_table(&state->catalog, job->targets[0].table);
+
+    if (!job->limits.evolves || table == NULL ||
+        properties_get(&call->stmt.job_properties, "evolve") == NULL)
+        return 0;
+    if (!state_allows(state, job->owner, PRIV_ALTER, job->db, table->id))
+        return tg_fail(msg, TG_DENIED,
+                       "Access denied; for 'evolve', the owner '%s' of job %s needs ALTER_PRIV on "
+                       "table %s",
+                       job->owner, job->name, table->name);
+    if (table->schema.key_model == KEY_AGGREGATE)
+        return tg_fail(
+            msg, TG_INVALID,
+            "job %s cannot have 'evolve', because a new column of the AGGREGATE table %s "
+            "needs an aggregation type; add such columns with ALTER TABLE",
+            job->name, table->name);
+    return 0;
+}
+
 static int propose_job(struct op_call *call, struct tg_errmsg *msg)
 {
     struct command command = {.type = !call->has_ddl ? COMMAND_LOAD_JOB_IMPORT
@@ -332,6 +356,8 @@ static int propose_job(struct op_call *call, struct tg_errmsg *msg)
                                   "keep_dropped_partitions for a database", msg);
     if (err == 0 && properties_get(&call->draft.job.targets[0].headers, "metadata") != NULL)
         err = state_require_level(op_state(call), FEATURE_MESSAGE_ORDER, "INCLUDE METADATA", msg);
+    if (err == 0)
+        err = check_evolve(call, &call->draft.job, msg);
     call->request.done = on_applied;
     if (err == 0)
         op_submit(call, &command);

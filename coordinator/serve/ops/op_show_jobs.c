@@ -154,6 +154,11 @@ static void job_properties(const struct row *row, struct json_writer *out)
 
         json_member_str(out, "rejected_table", table != NULL ? table->name : target->name);
     }
+    if (limits->evolves) {
+        json_member_str(out, "evolve", "true");
+        json_writer_key(out, "evolve_changes_left");
+        print_text(out, "%u", limits->changes_left);
+    }
     json_writer_key(out, "max_filter_ratio");
     print_text(out, "%g", (double)limits->error_ratio / JOB_RATIO_ONE);
     for (uint32_t i = 0; i < headers->count; i++)

@@ -386,7 +386,8 @@ static void take_message(struct batch *b, struct partition_state *p,
         b->message_ms = now_ms();
     b->source.received += message->len;
     b->is_full = b->messages >= limits->batch_rows || b->source.received >= limits->batch_bytes ||
-                 b->task->rejected.len >= TASK_REJECTED_BYTES;
+                 b->task->rejected.len >= TASK_REJECTED_BYTES ||
+                 (b->messages == b->task->order.repeated && !b->is_extended);
     b->text = slice_of(message->payload, message->len);
     /* Kafka's compaction may have removed the delete event that a tombstone follows. */
     if (message->len == 0 && message->key_len > 0 && b->task->options.is_debezium &&

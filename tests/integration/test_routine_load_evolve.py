@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Routine Loads that add and widen columns, from a mock broker."""
+
+import contextlib
+import json
+
+import pytest
+
+import iceberg_table
+import kafka_mock
+import tide
+from routine_load import Job, start
+from test_erasure import export, objects
+
+
+@pytest.fixture
+def broker(runs_kafka_client):
+    with contextlib.closing(kafka_mock.Broker()) as mock:
+        mock.create_topic("t", 2)
+        yield mock
+
+
+def produce(broker, *rows, **options):
+    broker.produce("t", [json.dumps(row) for row in rows], **options)
+
+
+def scan(c):
+    """The rows by their keys, without NULLs."""
+    text = tide.request(c.address(), "GET", "/api/d/t/_scan?format=json").text()
+    rows = sorted(map(json.loads, text.splitlines()), key=lambda row: row["k"])
+    return [{name: value for name, value in row.items() if value is not None} for row in rows]
+
+
+def changes(c):
+    events = c.status("/api/_audit?object=d.t")["events"]
+    return [event for event in events if event["action"] == "alter_columns"]
+
+
+@pytest.mark.long
+@pytest.mark.parquet
+def test_first_values_reach_the_lake(cluster, broker):
+    c = cluster()
+    job = start(c, broker.address, "t", format="json", evolve="true")
+    produce(broker, {"k": 1, "v": "a"})
+    job.wait_keys([1])
+    export(c, keep_seconds=3600)
+    produce(broker, {"k": 2, "text": 7, "doc": {"a": [1]}, "never": None})
+    job.wait_keys([1, 2])
+    produce(broker, {"k": 3, "text": {"b": 2}, "doc": "123"})
+    counts = job.wait_keys([1, 2, 3])["Statistic"]
+    assert (counts["changedValues"], counts["unknownFields"]) == (0, 0)
+    [event] = changes(c)
+    assert event["user"] == "root"
+    assert event["detail"] == "by Routine Load t: ADD COLUMN `text` STRING, ADD COLUMN `doc` JSON"
+
+    def exported():
+        lake = iceberg_table.Table(objects(c))
+        return lake.version == int(job.version()) and lake.read(lake.current)
+
+    rows = [(1, "a", None, None), (2, None, "7", '{"a":[1]}'), (3, None, '{"b":2}', '"123"')]
+    lake = tide.wait_until("the lake has the rows", exported)
+    assert lake == (["k", "v", "text", "doc"], [repr(row) for row in rows])
+
+
+@pytest.mark.long
+def test_backlog_needs_one_change_and_the_limit_loses_nothing(cluster, broker):
+    """The padding spreads the new fields over several chunks of the parser."""
+    c = cluster()
+    rows = [{"k": k, "v": "x" * 8000, f"f{k}": str(k)} for k in range(103)]
+    produce(broker, *rows)
+    job = start(c, broker.address, "t", format="json", evolve="true", max_error_number=1000)
+    row = job.wait_paused("partition 0, offset 100: the message needs more changes")
+    assert (row["Progress"]["0"], len(changes(c))) == ("99", 1)
+    job.resume_with(evolve="true")
+    job.wait_keys(range(103))
+    assert scan(c) == rows
+
+
+def test_tasks_and_jobs_share_a_table(cluster, broker):
+    c = cluster()
+    broker.create_topic("other", 1)
+    rows = [{"k": k, "v": "a", f"f{k}": "b", "shared": "c"} for k in range(3)]
+    produce(broker, rows[0], {"k": "bad", "junk": 1})
+    produce(broker, rows[1], partition=1)
+    broker.produce("other", [json.dumps(rows[2])])
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (k INT NOT NULL, v STRING) PROPERTIES ('exact' = 'true')")
+    c.create_table(
+        "bad",
+        "job VARCHAR(128), kafka_partition INT, kafka_offset BIGINT, reason STRING, message BLOB",
+    )
+    properties = {"format": "json", "evolve": "true", "desired_concurrent_number": 2}
+    job = Job(c, broker.address, "t", rejected_table="bad", **properties)
+    c.sql(
+        "CREATE ROUTINE LOAD d.other ON t "
+        "PROPERTIES ('format' = 'json', 'evolve' = 'true', 'max_batch_interval' = '1') "
+        f"FROM KAFKA ('kafka_broker_list' = '{broker.address}', 'kafka_topic' = 'other', "
+        "'kafka_default_offsets' = 'OFFSET_BEGINNING')"
+    )
+    job.wait("all rows are loaded", lambda _: len(scan(c)) >= 3)
+    assert scan(c) == rows
+    assert len(c.scan("bad")) == 1 and "junk" not in str(changes(c))
+
+
+def event(row, **types):
+    fields = [{"field": name, **kind} for name, kind in types.items()]
+    after = {"field": "after", "type": "struct", "fields": fields}
+    return {"schema": {"type": "struct", "fields": [after]}, "payload": {"op": "c", "after": row}}
+
+
+@pytest.mark.long
+def test_change_events_add_and_widen_columns(cluster, broker):
+    c = cluster()
+    broker.create_topic("events", 1)
+    int32, int64 = {"type": "int32"}, {"type": "int64"}
+    date = int32 | {"name": "io.debezium.time.Date"}
+    events = [
+        event({"k": 1, "n": 1}, k=int32, n=int32),
+        event({"k": 2, "n": 2**40, "day": 1}, k=int32, n=int64, day=date),
+        event({"k": 3, "m": 3, "day": None}, k=int32, m=int64, day=date),
+    ]
+    broker.produce("events", map(json.dumps, events))
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (k INT PRIMARY KEY, n INT)")
+    source = {"kafka_topic": "events"}
+    job = Job(c, broker.address, "t", source=source, envelope="debezium", evolve="true")
+    job.wait_paused("offset 2: the new field `m` has the place of column `n`")
+    c.sql("ALTER TABLE d.t RENAME COLUMN n m")
+    job.control("RESUME")
+    job.wait_keys([1, 2, 3])
+    assert scan(c) == [
+        {"k": 1, "m": 1},
+        {"k": 2, "m": 2**40, "day": "1970-01-02"},
+        {"k": 3, "m": 3},
+    ]
