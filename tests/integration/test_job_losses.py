@@ -12,6 +12,12 @@ import tide
 from routine_load import Job, apply_snapshot_remedy, reports, start, wait_reports
 from test_routine_load import with_rejected_table
 
+PROPERTIES = (
+    ") PROPERTIES ('enable_unique_key_merge_on_write' = 'true', 'function_column.%s' = '%s')"
+)
+SEQUENCE_COLUMN = ", `when` BIGINT" + PROPERTIES % ("sequence_col", "when")
+HIDDEN_SEQUENCE = PROPERTIES % ("sequence_type", "BIGINT")
+
 
 @pytest.fixture
 def broker(runs_kafka_client):
@@ -140,7 +146,11 @@ class Source:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("partitions, definition", [(1, ")")])
+@pytest.mark.parametrize(
+    "partitions, definition",
+    [(1, ")"), (2, SEQUENCE_COLUMN), (1, HIDDEN_SEQUENCE)],
+    ids=["none", "visible", "hidden"],
+)
 def test_new_snapshot_and_its_remedy(cluster, broker, partitions, definition):
     c = cluster()
     source = Source(c, broker, partitions, definition)

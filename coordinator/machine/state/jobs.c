@@ -104,6 +104,7 @@ static uint64_t job_bytes(const struct job *job)
     if (job->lake.excluded != NULL)
         bytes += strlen(job->lake.excluded);
     bytes += (job->stale_in_round.count + job->stale_in_set.count) * sizeof(struct stale_table);
+    bytes += job->summary.path_count * sizeof *job->summary.path_ages;
     for (uint32_t i = 0; i < job->target_count; i++) {
         const struct job_target *target = &job->targets[i];
         bytes += sizeof *target + properties_bytes(&target->headers);
