@@ -2,7 +2,7 @@
 /* Thousands of jobs share a few sets of keys, and a provider may be slow or down. The first request that
  * finds a set near its expiry refreshes it, outside the lock. Others meanwhile use the old keys, and wait
  * only if those have expired. A failure leaves the old keys, and is remembered so that it is not repeated
- * at once. Nothing is stored on disk. */
+ * at once. Nothing is stored on disk. An OAuth token is cached in the same way as a set of keys. */
 #include "common/s3/credentials_cache.h"
 
 #include <openssl/sha.h>
@@ -38,21 +38,33 @@ struct entry {
 
 struct credentials_cache {
     struct credentials_source source; /* must be first */
-    const struct identity_scope *scope;
     pthread_mutex_t lock;
     struct entry **entries;
     size_t count;
 };
 
-/* Covers the secrets, so that only who knows them gets the keys of their role. */
-static void identify(const struct object_settings *s, uint8_t id[SHA256_DIGEST_LENGTH])
+static void append_part(struct buf *text, const char *part)
+{
+    buf_printf(text, "%zu %s", part != NULL ? strlen(part) + 1 : 0, part != NULL ? part : "");
+}
+
+/* Covers the secrets, so that only who knows them gets the keys of their role, or their token. */
+static void identify(const struct object_settings *s, const struct oauth_client *oauth,
+                     uint8_t id[SHA256_DIGEST_LENGTH])
 {
     const char *parts[] = {s->role_arn, s->external_id, s->access_key, s->secret_key,
                            s->session_token};
     struct buf text = BUF_INIT;
 
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
-        buf_printf(&text, "%d%s\n", parts[i] != NULL, parts[i] != NULL ? parts[i] : "");
+        append_part(&text, parts[i]);
+    if (oauth != NULL) {
+        append_part(&text, oauth->url);
+        append_part(&text, oauth->secret);
+        append_part(&text, oauth->scope);
+        append_part(&text, s->ca_pem);
+        buf_append(&text, oauth->id.data, oauth->id.len);
+    }
     TG_CHECK_MEMORY(text.err == 0 && SHA256(text.data, text.len, id) != NULL);
     buf_close(&text);
 }
@@ -78,31 +90,32 @@ static struct entry *find(struct credentials_cache *c, const uint8_t *id, uint64
     return e;
 }
 
-static int get_cached(struct credentials_cache *c, const struct object_options *options,
-                      bool was_rejected, struct buf *keys, struct tg_errmsg *msg);
-
-static int fetch(struct credentials_cache *c, const struct object_options *options, bool was_denied,
-                 struct issued_credentials *issued, struct tg_errmsg *msg)
+static int fetch(const struct object_options *options, const struct oauth_client *oauth,
+                 bool was_denied, struct issued_credentials *issued, struct tg_errmsg *msg)
 {
     struct object_options with_keys = *options, node = *options;
-    struct buf keys = BUF_INIT;
+    struct issued_credentials own = {0};
     int err = 0;
 
+    if (oauth != NULL) {
+        err = oauth_fetch_token(options, oauth, issued, msg);
+        return err == 0 ? 0 : tg_wrap(msg, err, "could not get a token from %.200s", oauth->url);
+    }
     if (options->settings.role_arn == NULL)
         return credentials_provider_fetch(options, issued, msg);
     node.settings = (struct object_settings){0};
     if (options->settings.credentials != NULL &&
-        (err = get_cached(c, &node, was_denied, &keys, msg)) == 0)
-        object_settings_set_keys(&with_keys.settings, &keys);
+        (err = credentials_cache_get(&node, NULL, was_denied, &own, msg)) == 0)
+        object_settings_set_keys(&with_keys.settings, &own.keys);
     if (err == 0)
         err = credentials_provider_assume_role(&with_keys, issued, msg);
-    buf_close(&keys);
+    buf_close(&own.keys);
     return err;
 }
 
 /* Releases the lock meanwhile. */
 static void refresh(struct credentials_cache *c, struct entry *e,
-                    const struct object_options *options)
+                    const struct object_options *options, const struct oauth_client *oauth)
 {
     struct clock *clock = object_options_clock(options);
     const bool was_denied = e->err == TG_DENIED;
@@ -111,8 +124,8 @@ static void refresh(struct credentials_cache *c, struct entry *e,
 
     e->is_refreshing = true;
     pthread_mutex_unlock(&c->lock);
-    int err = fetch(c, options, was_denied, &issued, &error);
-    if (err == 0 && issued.keys.len == 0 && c->scope != NULL)
+    int err = fetch(options, oauth, was_denied, &issued, &error);
+    if (err == 0 && issued.keys.len == 0 && c->source.scope != NULL)
         err = tg_fail(&error, TG_DENIED,
                       "the participant has no cloud identity; see docs/operate/s3-roles.md");
     if (err != 0 && err != TG_CANCELED && e->issued.keys.len > 0)
@@ -129,6 +142,7 @@ static void refresh(struct credentials_cache *c, struct entry *e,
         return;
     }
     const uint64_t now = clock_wall_us(clock) / 1000;
+    issued.received_ms = now;
     if (issued.expires_ms == 0)
         issued.expires_ms = now + UNKNOWN_LIFETIME_MS;
     const uint64_t left = issued.expires_ms > now ? issued.expires_ms - now : 0;
@@ -137,14 +151,16 @@ static void refresh(struct credentials_cache *c, struct entry *e,
     e->refresh_ms = issued.expires_ms - MIN(left / 2, MARGIN_MS);
 }
 
-static int get_cached(struct credentials_cache *c, const struct object_options *options,
-                      bool was_rejected, struct buf *keys, struct tg_errmsg *msg)
+int credentials_cache_get(const struct object_options *options, const struct oauth_client *oauth,
+                          bool was_rejected, struct issued_credentials *issued,
+                          struct tg_errmsg *msg)
 {
+    struct credentials_cache *c = (struct credentials_cache *)options->keys;
     struct clock *clock = object_options_clock(options);
     uint8_t id[SHA256_DIGEST_LENGTH];
     int err = 0;
 
-    identify(&options->settings, id);
+    identify(&options->settings, oauth, id);
     pthread_mutex_lock(&c->lock);
     for (bool has_asked = false;;) {
         const uint64_t now = clock_wall_us(clock) / 1000, ticks = clock_monotonic_ms(clock);
@@ -162,43 +178,48 @@ static int get_cached(struct credentials_cache *c, const struct object_options *
             poll(NULL, 0, POLL_MS);
             pthread_mutex_lock(&c->lock);
         } else if (!e->is_refreshing && may_ask && (!is_valid || now >= e->refresh_ms)) {
-            refresh(c, e, options);
+            refresh(c, e, options, oauth);
             has_asked = true;
         } else {
             /* New keys are used even if our clock says that they have expired. */
-            buf_clear(keys);
-            buf_append(keys, e->issued.keys.data, e->issued.keys.len);
+            buf_clear(&issued->keys);
+            buf_append(&issued->keys, e->issued.keys.data, e->issued.keys.len);
+            issued->expires_ms = e->issued.expires_ms;
+            issued->received_ms = e->issued.received_ms;
             if (e->err != 0 && !is_valid)
                 err = tg_fail_with(msg, e->err, &e->error);
             break;
         }
     }
     pthread_mutex_unlock(&c->lock);
-    return err == 0 && keys->err != 0 ? tg_fail(msg, TG_NOMEM, "out of memory") : err;
+    return err == 0 && issued->keys.err != 0 ? tg_fail(msg, TG_NOMEM, "out of memory") : err;
 }
 
 static int get(struct credentials_source *source, const struct object_options *options,
                const char *service, const char *url, bool was_rejected, struct buf *keys,
                struct tg_errmsg *msg)
 {
-    struct credentials_cache *c = (struct credentials_cache *)source;
     const struct object_settings *s = &options->settings;
+    struct issued_credentials issued = {.keys = *keys};
 
+    TG_CHECK(source == options->keys);
     /* Otherwise the node's identity would be used without the check below. */
     TG_CHECK(s->credentials != NULL || (s->role_arn != NULL && s->access_key != NULL));
-    const int err = s->credentials != NULL && c->scope != NULL
-                        ? identity_scope_check(c->scope, s, service, url, msg)
-                        : 0;
-    return err != 0 ? err : get_cached(c, options, was_rejected, keys, msg);
+    int err = s->credentials != NULL && source->scope != NULL
+                  ? identity_scope_check(source->scope, s, service, url, msg)
+                  : 0;
+    if (err == 0)
+        err = credentials_cache_get(options, NULL, was_rejected, &issued, msg);
+    *keys = issued.keys;
+    return err;
 }
 
 struct credentials_source *credentials_cache_open(const struct identity_scope *scope)
 {
     struct credentials_cache *c = tg_must_calloc(1, sizeof *c);
 
-    c->source =
-        (struct credentials_source){.get = get, .ca_file = object_variable("AWS_CA_BUNDLE", NULL)};
-    c->scope = scope;
+    c->source = (struct credentials_source){
+        .get = get, .ca_file = object_variable("AWS_CA_BUNDLE", NULL), .scope = scope};
     pthread_mutex_init(&c->lock, NULL);
     return &c->source;
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The temporary credentials of a process: those of its own identity, and those of assumed roles. Thread-safe.
- * See docs/operate/s3-roles.md. */
+/* The temporary credentials of a process: the keys of its own identity and of assumed roles, and
+ * OAuth tokens. Thread-safe. See docs/operate/s3-roles.md. */
 #ifndef TG_COMMON_S3_CREDENTIALS_CACHE_H
 #define TG_COMMON_S3_CREDENTIALS_CACHE_H
 
+#include "common/s3/oauth.h"
 #include "common/s3/object_options.h"
 #include "common/source/identity_scope.h"
 
@@ -12,5 +13,12 @@
 struct credentials_source *credentials_cache_open(const struct identity_scope *scope);
 /* Accepts NULL. */
 void credentials_cache_close(struct credentials_source *source);
+
+/* Copies from the cache options->keys the token of `oauth`, or if that is NULL, the keys for
+ * options->settings. The caller must check the scope of the node's identity itself. Otherwise like
+ * credentials_source.get, with the further errors of oauth.h. */
+int credentials_cache_get(const struct object_options *options, const struct oauth_client *oauth,
+                          bool was_rejected, struct issued_credentials *issued,
+                          struct tg_errmsg *msg);
 
 #endif

@@ -9,12 +9,6 @@
 
 #include "common/s3/object_options.h"
 
-/* Starts zeroed; the caller closes `keys`, also on failure. */
-struct issued_credentials {
-    struct buf keys;     /* see struct credentials_source */
-    uint64_t expires_ms; /* Unix; 0 if the provider does not tell */
-};
-
 /* Asks the first provider that the environment configures. Leaves the keys empty if there is none. Of
  * the options, it uses the clock, `stop`, and whether there is a host policy, which forbids proxies. */
 int credentials_provider_fetch(const struct object_options *options,

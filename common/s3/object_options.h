@@ -11,7 +11,15 @@
 #include "common/source/host_policy.h"
 #include "common/source/object_url.h"
 
+struct identity_scope;
 struct object_options;
+
+/* Temporary keys or a token. Starts zeroed; the caller closes `keys`, also on failure. */
+struct issued_credentials {
+    struct buf keys;      /* see struct credentials_source, or oauth_fetch_token() */
+    uint64_t expires_ms;  /* Unix; 0 if the provider does not tell */
+    uint64_t received_ms; /* Unix; only the cache sets it */
+};
 
 /* Supplies the keys for settings with `credentials` or a role; see credentials_cache.h. Thread-safe. */
 struct credentials_source {
@@ -21,7 +29,8 @@ struct credentials_source {
     int (*get)(struct credentials_source *source, const struct object_options *options,
                const char *service, const char *url, bool was_rejected, struct buf *keys,
                struct tg_errmsg *msg);
-    const char *ca_file; /* for requests with the node's identity; may be NULL */
+    const char *ca_file;                /* for requests with the node's identity; may be NULL */
+    const struct identity_scope *scope; /* where that identity may be used; NULL for anywhere */
 };
 
 struct object_options {

@@ -26,5 +26,10 @@ bool header_add(struct curl_slist **headers, const char *format, ...)
 /* Adds Host, x-amz-content-sha256, x-amz-date and Authorization to the lines in *headers, of which there
  * are at most 12, and signs them all. Returns false if out of memory. */
 bool sigv4_sign(const struct sigv4_request *request, struct curl_slist **headers);
+/* Appends the URL with a signature in its query, which is valid for `seconds`. The URL must have a
+ * query already, whose names sort before "X-Amz-". `session_token` may be NULL or empty. Returns
+ * false if out of memory. */
+bool sigv4_presign(const struct sigv4_request *request, const char *session_token, unsigned seconds,
+                   struct buf *url);
 
 #endif

@@ -18,6 +18,7 @@
 
 #include "common/base/check.h"
 #include "common/base/percent.h"
+#include "common/s3/oauth.h"
 #include "common/s3/transfer.h"
 #include "formats/iceberg/iceberg_catalog.h"
 #include "formats/iceberg/iceberg_foreign.h"
@@ -139,33 +140,27 @@ static int set_token(struct lake_catalog *c, struct slice token, struct tg_errms
     return c->authorization.err == 0 && buf_cstr(&c->authorization) != NULL ? 0 : no_memory(msg);
 }
 
-/* RFC 6749, section 4.4, with the secret in the body, as Iceberg's clients send it. */
 static int log_in(struct lake_catalog *c, struct tg_errmsg *msg)
 {
     const struct catalog_settings *s = c->settings;
     const char *colon = strchr(s->credential, ':');
-    struct buf url = BUF_INIT, form = BUF_INIT;
+    struct issued_credentials token = {0};
+    struct buf url = BUF_INIT;
 
-    if (s->oauth2_uri != NULL)
-        buf_append_str(&url, s->oauth2_uri);
-    else
-        print_base(c, "oauth/tokens", &url);
-    buf_append_str(&form, "grant_type=client_credentials&client_id=");
-    percent_encode(slice_of(s->credential, (size_t)(colon - s->credential)), "", &form);
-    buf_append_str(&form, "&client_secret=");
-    percent_encode(slice_str(colon + 1), "", &form);
-    buf_append_str(&form, "&scope=");
-    percent_encode(slice_str(s->scope != NULL ? s->scope : "catalog"), "", &form);
-    int err = send_request(
-        c, &url, &form,
-        (struct transfer_request){.headers = {"Content-Type: application/x-www-form-urlencoded"}},
-        RESPONSE_BYTES_MAX, msg);
+    print_base(c, "oauth/tokens", &url);
+    const struct oauth_client client = {
+        .url = s->oauth2_uri != NULL ? s->oauth2_uri : buf_cstr(&url),
+        .id = slice_of(s->credential, (size_t)(colon - s->credential)),
+        .secret = colon + 1,
+        .scope = s->scope != NULL ? s->scope : "catalog",
+        .logs_in_with_body = true};
+    int err = client.url != NULL ? oauth_fetch_token(&c->transfer.options, &client, &token, msg)
+                                 : no_memory(msg);
     if (err == 0)
-        err = set_token(c, json_value_text(response_member(c, "access_token")), msg);
+        err = set_token(c, slice_str((const char *)token.keys.data), msg);
     buf_close(&url);
-    buf_close(&form);
-    /* The caller would take TG_NOT_FOUND for an absent table. */
-    return err == 0 ? 0 : tg_wrap(msg, err == TG_NOT_FOUND ? TG_INVALID : err, "could not log in");
+    buf_close(&token.keys);
+    return err == 0 ? 0 : tg_wrap(msg, err, "could not log in");
 }
 
 /* A token may expire during a long round. */

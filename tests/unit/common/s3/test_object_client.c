@@ -366,6 +366,76 @@ static void throttling_is_temporary_and_keeps_the_keys(void **state)
     finish_with_keys(client);
 }
 
+/* ---- OAuth tokens ---- */
+
+#define TOKEN(text, lifetime) OK("{\"access_token\":\"" text "\",\"expires_in\":" lifetime "}")
+
+/* The token and the seconds for which it is still valid, or the name of the error. */
+static const char *token_after(uint64_t seconds, const char *secret, bool was_rejected)
+{
+    static char text[32];
+    const struct oauth_client oauth = {.url = server.url, .id = slice_str("a"), .secret = secret};
+    struct issued_credentials issued = {0};
+
+    fake_clock_advance_ms(&key_clock, seconds * 1000);
+    const int err = credentials_cache_get(&key_options, &oauth, was_rejected, &issued, NULL);
+    if (err == 0)
+        snprintf(text, sizeof text, "%s %d", (const char *)issued.keys.data,
+                 (int)((issued.expires_ms - key_clock.wall / 1000) / 1000));
+    buf_close(&issued.keys);
+    return err == 0 ? text : tg_err_name(err);
+}
+
+static void tokens_are_renewed_early_and_kept_by_their_secret(void **state)
+{
+    const char *const responses[] = {TOKEN("a", "60"),      RESPONSE(401, "", ""),
+                                     RESPONSE(503, "", ""), TOKEN("b", "\"60\""),
+                                     TOKEN("c", "60"),      NULL};
+    struct object_client *client = start_with_keys(responses);
+
+    (void)state;
+    assert_string_equal(token_after(0, "right", false), "a 60");
+    assert_string_equal(token_after(0, "wrong", false), "DENIED");
+    assert_string_equal(token_after(29, "right", false), "a 31");
+    assert_string_equal(token_after(1, "right", false), "a 30"); /* 503 */
+    assert_string_equal(token_after(10, "right", false), "b 60");
+    assert_string_equal(token_after(0, "right", true), "b 60");
+    assert_string_equal(token_after(1, "right", true), "c 60");
+    finish_with_keys(client);
+}
+
+static void a_token_server_may_be_hostile(void **state)
+{
+    static char long_token[OAUTH_TOKEN_BYTES_MAX + 128], long_response[128 * 1024];
+    const struct {
+        const char *response, *result;
+    } cases[] = {{TOKEN("a", "18446744073709551615"), "a 86400"},
+                 {TOKEN("a", "-1"), "a 1800"},
+                 {TOKEN("a", "0"), "a 1800"},
+                 {TOKEN("a", "1e999"), "a 1800"},
+                 {TOKEN("a", "null"), "a 1800"},
+                 {TOKEN("", "60"), "INVALID"},
+                 {TOKEN("a\\u0001b=c", "60"), "INVALID"},
+                 {long_token, "INVALID"},
+                 {long_response, "INVALID"},
+                 {OK("<html>"), "INVALID"},
+                 {OK(""), "INVALID"},
+                 {RESPONSE(307, "Location: /\r\n", ""), "INVALID"},
+                 {RESPONSE(404, "", ""), "INVALID"},
+                 {RESPONSE(429, "", ""), "UNREACHABLE"}};
+    const char *responses[sizeof cases / sizeof cases[0] + 1] = {NULL};
+
+    (void)state;
+    snprintf(long_token, sizeof long_token, TOKEN("%0*d", "60"), OAUTH_TOKEN_BYTES_MAX + 1, 0);
+    snprintf(long_response, sizeof long_response, TOKEN("a", "60%*s"), 64 * 1024, "");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        responses[i] = cases[i].response;
+    struct object_client *client = start_with_keys(responses);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        assert_string_equal(token_after(1, "secret", true), cases[i].result);
+    finish_with_keys(client);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -380,7 +450,9 @@ int main(void)
         cmocka_unit_test(keys_are_refreshed_early_and_survive_a_failure),
         cmocka_unit_test(threads_share_one_request_for_keys),
         cmocka_unit_test(throttling_is_temporary_and_keeps_the_keys),
-        cmocka_unit_test(a_bad_provider_is_not_a_missing_object)};
+        cmocka_unit_test(a_bad_provider_is_not_a_missing_object),
+        cmocka_unit_test(tokens_are_renewed_early_and_kept_by_their_secret),
+        cmocka_unit_test(a_token_server_may_be_hostile)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
