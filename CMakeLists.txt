@@ -120,7 +120,7 @@ tidegate_module(participant/storage/repair  USES participant/storage/tablet part
 tidegate_module(participant/ingest      USES formats/convert participant/storage/tablet
                                         participant/link formats/parquet)
 tidegate_module(participant/task        USES participant/ingest)
-tidegate_module(participant/task/kafka  USES participant/task common/source FOREIGN dep_rdkafka)
+tidegate_module(participant/task/kafka  USES participant/task common/s3 FOREIGN dep_rdkafka)
 tidegate_module(participant/task/object USES participant/task common/s3)
 tidegate_module(participant/read        USES formats/arrow formats/parquet participant/storage/index
                                         participant/link)

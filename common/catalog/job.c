@@ -182,6 +182,8 @@ bool job_property_is_secret(const char *name)
         "aws_max_connections aws_connection_timeout_ms aws_request_timeout_ms "
         "property.client.rack property.broker.address.family property.isolation.level "
         "property.ssl.endpoint.identification.algorithm "
+        "property.sasl.oauthbearer.method property.sasl.oauthbearer.token.endpoint.url "
+        "property.sasl.oauthbearer.scope aws.region aws.credentials_provider aws.role_arn "
         "catalog.type catalog.uri catalog.warehouse catalog.namespace catalog.table "
         "catalog.oauth2-server-uri catalog.scope";
 
@@ -213,10 +215,11 @@ const char *job_print_places(const struct job *job, struct buf *out)
     for (const char *at = job_endpoint(job); at != NULL && *(at += strspn(at, ", ")) != '\0';
          at += strcspn(at, ", "))
         add_place(at, strcspn(at, ", "), out);
-    const char *names[] = {job->kind == EXPORT_JOB ? job->lake.location
-                                                   : properties_get(&job->source, "kafka_topic"),
-                           properties_get(&job->source, "catalog.uri"),
-                           properties_get(&job->source, "catalog.oauth2-server-uri")};
+    const char *names[] = {
+        job->kind == EXPORT_JOB ? job->lake.location : properties_get(&job->source, "kafka_topic"),
+        properties_get(&job->source, "property.sasl.oauthbearer.token.endpoint.url"),
+        properties_get(&job->source, "catalog.uri"),
+        properties_get(&job->source, "catalog.oauth2-server-uri")};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         if (names[i] != NULL)
             add_place(names[i], strlen(names[i]), out);

@@ -53,6 +53,8 @@ enum feature {
     FEATURE_JOB_LOSSES = 4,
     /* A Routine Load can load the metadata of messages, and orders change events by a sequence column. */
     FEATURE_MESSAGE_ORDER = 4,
+    /* A Routine Load can log in to Kafka with OAuth or Amazon's IAM. */
+    FEATURE_KAFKA_TOKENS = 4,
 };
 
 /* Whether a cluster at `level` has the feature. A participant passes the level from a response of

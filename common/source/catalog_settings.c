@@ -23,13 +23,9 @@ static bool is_printable(const char *text)
     return *text == '\0';
 }
 
-/* An address is shown to users, so it may have neither a login nor a query. */
 static bool is_address(const char *text)
 {
-    struct object_url url;
-
-    return object_url_parse(text, &url, NULL) == 0 && url.bucket.len == 0 &&
-           strpbrk(text, "?#") == NULL && strlen(text) < EXPORT_LOCATION_BYTES;
+    return object_url_is_address(text) && strlen(text) < EXPORT_LOCATION_BYTES;
 }
 
 static int set_property(struct catalog_settings *c, const struct named_text *property,

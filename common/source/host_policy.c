@@ -103,7 +103,7 @@ static int best_match(const char *list, const char *name, const uint8_t ip[16])
     return best;
 }
 
-static int validate_list(const char *option, const char *list, struct tg_errmsg *msg)
+int host_list_validate(const char *option, const char *list, struct tg_errmsg *msg)
 {
     struct rule rule;
 
@@ -118,30 +118,47 @@ static int validate_list(const char *option, const char *list, struct tg_errmsg 
 
 int host_policy_validate(const struct host_policy *policy, struct tg_errmsg *msg)
 {
-    int err = validate_list("job_allowed_hosts", policy->allowed, msg);
+    int err = host_list_validate("job_allowed_hosts", policy->allowed, msg);
 
-    return err != 0 ? err : validate_list("job_denied_hosts", policy->denied, msg);
+    return err != 0 ? err : host_list_validate("job_denied_hosts", policy->denied, msg);
 }
 
-int host_policy_check(const struct host_policy *policy, const char *name,
-                      const struct sockaddr *resolved, struct tg_errmsg *msg)
+/* Gets an address in the form of a rule's, and as text. Returns false if it is not an IP address. */
+static bool read_address(const struct sockaddr *resolved, uint8_t ip[16],
+                         char text[INET6_ADDRSTRLEN])
 {
     const char *bytes = (const char *)resolved;
-    char text[INET6_ADDRSTRLEN];
-    uint8_t ip[16];
 
     memcpy(ip, MAPPED, V4_AT);
     if (resolved->sa_family == AF_INET)
         memcpy(ip + V4_AT, bytes + offsetof(struct sockaddr_in, sin_addr), 4);
     else if (resolved->sa_family == AF_INET6)
-        memcpy(ip, bytes + offsetof(struct sockaddr_in6, sin6_addr), sizeof ip);
+        memcpy(ip, bytes + offsetof(struct sockaddr_in6, sin6_addr), 16);
     else
-        return tg_fail(msg, TG_REFUSED, "jobs may connect only to IP addresses");
+        return false;
     inet_ntop(resolved->sa_family, resolved->sa_family == AF_INET ? ip + V4_AT : ip, text,
-              sizeof text);
+              INET6_ADDRSTRLEN);
     if (memcmp(ip, NAT64, V4_AT) == 0)
         memcpy(ip, MAPPED, V4_AT);
+    return true;
+}
 
+bool host_list_has(const char *list, const char *name, const struct sockaddr *resolved)
+{
+    char text[INET6_ADDRSTRLEN] = "";
+    uint8_t ip[16] = {0};
+
+    return read_address(resolved, ip, text) && best_match(list, name, ip) != NO_MATCH;
+}
+
+int host_policy_check(const struct host_policy *policy, const char *name,
+                      const struct sockaddr *resolved, struct tg_errmsg *msg)
+{
+    char text[INET6_ADDRSTRLEN] = "";
+    uint8_t ip[16] = {0};
+
+    if (!read_address(resolved, ip, text))
+        return tg_fail(msg, TG_REFUSED, "jobs may connect only to IP addresses");
     const int allowed = best_match(policy->allowed, name, ip);
     const char *reason = NULL;
     if (best_match(policy->denied, name, ip) != NO_MATCH)

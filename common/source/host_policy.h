@@ -23,4 +23,9 @@ int host_policy_validate(const struct host_policy *policy, struct tg_errmsg *msg
 int host_policy_check(const struct host_policy *policy, const char *name,
                       const struct sockaddr *resolved, struct tg_errmsg *msg);
 
+/* For another option with a list of hosts in the same syntax. Returns 0 or TG_INVALID. */
+int host_list_validate(const char *option, const char *list, struct tg_errmsg *msg);
+/* Whether such a list has the name or the address. An empty list has none. */
+bool host_list_has(const char *list, const char *name, const struct sockaddr *resolved);
+
 #endif

@@ -36,7 +36,18 @@ int identity_scope_validate(const struct identity_scope *scope, struct tg_errmsg
     for (const char *list = scope->endpoints; take_entry(&list, entry);)
         if (object_settings_check(&(struct object_settings){.endpoint = entry}, msg) != 0)
             return tg_wrap(msg, TG_INVALID, "job_identity_endpoints");
-    return 0;
+    return host_list_validate("job_identity_brokers", scope->brokers, msg);
+}
+
+int identity_scope_check_broker(const struct identity_scope *scope, const char *name,
+                                const struct sockaddr *resolved, struct tg_errmsg *msg)
+{
+    if (host_list_has(scope->brokers, name, resolved))
+        return 0;
+    return tg_fail(msg, TG_REFUSED,
+                   "the node's identity is not allowed for the broker %.200s; add it to the "
+                   "participants' option job_identity_brokers, or give the job keys",
+                   name);
 }
 
 /* A server or a proxy might resolve "..", also between backslashes. */

@@ -142,6 +142,14 @@ int object_url_parse(const char *text, struct object_url *url, struct tg_errmsg 
     return 0;
 }
 
+bool object_url_is_address(const char *text)
+{
+    struct object_url url = {0};
+
+    return object_url_parse(text, &url, NULL) == 0 && url.bucket.len == 0 &&
+           strpbrk(text, "?#") == NULL;
+}
+
 int object_url_shown(const char *text)
 {
     return (int)strcspn(text, http_scheme(text) > 0 ? "?#" : "");

@@ -34,6 +34,8 @@ struct object_url {
 int object_settings_check(const struct object_settings *settings, struct tg_errmsg *msg);
 int object_url_parse(const char *text, struct object_url *url, struct tg_errmsg *msg);
 
+/* Whether the text is an http(s) URL that may be shown in full, with neither a login nor a query. */
+bool object_url_is_address(const char *text);
 /* How much of a valid URL may be shown: the query of a presigned URL is a credential. */
 int object_url_shown(const char *text);
 /* Ignores case. */

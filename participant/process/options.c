@@ -99,6 +99,11 @@ const struct config_option participant_option_table[] = {
      "Comma-separated endpoints to which they may send requests with that identity. Empty means "
      "Amazon's regional endpoints.",
      NULL},
+    {"job_identity_brokers", CONFIG_STRING, FIELD(job_identity.brokers), IDENTITY_LIST_BYTES, 0, 0,
+     "",
+     "Comma-separated names, *.domains, addresses and CIDR ranges of the Kafka brokers to which "
+     "Routine Loads may log in with that identity. Empty means none.",
+     NULL},
     TEXT(export_folders, "",
          "Comma-separated absolute paths below which exports may write. All participants must see "
          "the same files there. Empty allows only S3.",

@@ -233,7 +233,7 @@ static void open_tasks(struct participant *p)
 
     p->objects = (struct object_options){.hosts = &p->options->job_hosts,
                                          .keys = credentials_cache_open(&p->options->job_identity)};
-    kafka_source_open(&p->options->job_hosts, &p->memory, &p->kafka);
+    kafka_source_open(&p->objects, &p->memory, &p->kafka);
     sources[ROUTINE_LOAD] = p->kafka;
     p->exports = (struct export_resources){.reads = p->api.read,
                                            .reader = reader_context(&p->core),

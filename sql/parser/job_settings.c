@@ -49,8 +49,10 @@ bool job_property_is_header(enum job_kind kind, const char *name)
 
 bool job_property_gives_access(const char *name)
 {
-    if (strstr(name, "ssl.ca.pem") != NULL)
+    if (strstr(name, "ca.pem") != NULL)
         return false;
+    if (kafka_settings_is_for_tokens(name))
+        return true;
     return is_in(name, "s3.endpoint s3.credentials s3.role_arn kafka_broker_list catalog.type "
                        "catalog.uri catalog.oauth2-server-uri") ||
            ((is_in(name, STORE_PROPERTIES) || catalog_is_property(name) ||
@@ -60,7 +62,8 @@ bool job_property_gives_access(const char *name)
 
 bool job_uses_node_identity(const struct job *job)
 {
-    return properties_get(&job->source, "s3.credentials") != NULL;
+    return properties_get(&job->source, "s3.credentials") != NULL ||
+           properties_get(&job->source, KAFKA_NODE_IDENTITY) != NULL;
 }
 
 static int parse_number(const char *name, const char *text, uint64_t min, uint64_t max,
@@ -476,6 +479,8 @@ int job_settings_apply(const struct statement *stmt, struct job *job, struct tg_
     }
     if (job->kind == EXPORT_JOB)
         err = catalog_settings_prepare(job, &stmt->job_properties, msg);
+    else if (job->kind == ROUTINE_LOAD)
+        err = kafka_settings_check_change(&job->source, source, msg);
     for (uint32_t i = 0; err == 0 && stmt->kind == STATEMENT_ALTER_JOB && i < clauses->count; i++)
         err = set(&job->targets[0].headers, &clauses->list[i], msg);
     for (uint32_t i = 0; err == 0 && i < stmt->job_properties.count; i++)

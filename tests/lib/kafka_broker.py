@@ -46,6 +46,7 @@ class Broker:
         self.folder = folder
         self.jars = jvm.classpath("tests/lib/kafka")
         self.server = None
+        self.java_options = []
         self.ports = tide.Ports()
         self.address, controller = (f"127.0.0.1:{port}" for port in self.ports.spare[:2])
         self.client_config = {"bootstrap.servers": self.address}
@@ -67,9 +68,41 @@ class Broker:
         tool = ["java", quiet, "-cp", self.jars, "kafka.tools.StorageTool"]
         jvm.run(*tool, "format", "--cluster-id", CLUSTER_ID, "--config", self.config)
 
+    def add_token_listener(self, tokens):
+        """Call it before start(). Adds a listener at `token_address` that demands TLS and a token that
+        the TokenServer `tokens` accepts. A client must log in again before its token expires.
+        `token_login` has the properties of a job for that listener, other than those of its tokens."""
+        self.certs = create_certificates(self.folder / "token-certs")
+        source = tide.SOURCE / "tests/lib/kafka/TokenValidator.java"
+        jvm.run("javac", "-proc:none", "-cp", self.jars, "-d", self.folder / "classes", source)
+        self.jars += f":{self.folder / 'classes'}"
+        self.java_options.append(f"-Dtoken.server={tokens.url}")
+        self.token_address = f"127.0.0.1:{self.ports.spare[4]}"
+        self.token_login = {
+            "property.security.protocol": "SASL_SSL",
+            "property.sasl.mechanism": "OAUTHBEARER",
+            "property.ssl.ca.pem": (self.certs / "ca.crt").read_text(),
+        }
+        listener = {
+            "ssl.keystore.type": "PEM",
+            "ssl.keystore.location": self.certs / "keystore",
+            "sasl.enabled.mechanisms": "OAUTHBEARER",
+            "oauthbearer.connections.max.reauth.ms": 3600_000,
+            "oauthbearer.sasl.server.callback.handler.class": "TokenValidator",
+            "oauthbearer.sasl.jaas.config": "org.apache.kafka.common.security.oauthbearer."
+            "OAuthBearerLoginModule required;",
+        }
+        self.properties |= {f"listener.name.tokens.{k}": value for k, value in listener.items()}
+        self.properties["listeners"] += f",TOKENS://{self.token_address}"
+        self.properties["listener.security.protocol.map"] = (
+            "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,TOKENS:SASL_SSL"
+        )
+
     def start(self):
         write_properties(self.config, self.properties)
-        self.server = jvm.Server(self.folder / "log", self.jars, "kafka.Kafka", self.config)
+        self.server = jvm.Server(
+            self.folder / "log", self.jars, *self.java_options, "kafka.Kafka", self.config
+        )
         self.server.wait_until("Kafka listens", lambda: tide.connect(self.address)).close()
 
     def kill(self):

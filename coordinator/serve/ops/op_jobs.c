@@ -5,6 +5,7 @@
 
 #include "common/base/base64.h"
 #include "common/base/check.h"
+#include "common/source/kafka_settings.h"
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/state/label_verdict.h"
@@ -245,9 +246,19 @@ static int build_control(const struct op_call *call, const struct database *db,
             control->jobs[control->count++] = named->id;
         return err;
     }
-    for (uint32_t i = 0; i < jobs->count; i++)
-        if (op_selects_job(call, &jobs->list[i], PRIV_LOAD))
-            control->jobs[control->count++] = jobs->list[i].id;
+    for (uint32_t i = 0; i < jobs->count; i++) {
+        const struct job *job = &jobs->list[i];
+
+        if (!op_selects_job(call, job, PRIV_LOAD))
+            continue;
+        const int err = named->state == JOB_RUNNING && job_uses_node_identity(job)
+                            ? op_authorize(call, PRIV_ADMIN, "", "", msg)
+                            : 0;
+        if (err == 0)
+            control->jobs[control->count++] = job->id;
+        else if (named->name[0] != '\0') /* RESUME ALL takes the jobs that the user may resume */
+            return err;
+    }
     return control->count == 0 && (named->kind == BROKER_LOAD || named->name[0] != '\0')
                ? fail_unknown(&call->stmt, msg)
                : 0;
@@ -358,6 +369,8 @@ static int propose_job(struct op_call *call, struct tg_errmsg *msg)
         err = state_require_level(op_state(call), FEATURE_MESSAGE_ORDER, "INCLUDE METADATA", msg);
     if (err == 0)
         err = check_evolve(call, &call->draft.job, msg);
+    if (err == 0 && kafka_settings_login(&call->draft.job.source).kind != KAFKA_LOGIN_NO_TOKEN)
+        err = state_require_level(op_state(call), FEATURE_KAFKA_TOKENS, "OAUTHBEARER", msg);
     call->request.done = on_applied;
     if (err == 0)
         op_submit(call, &command);

@@ -10,6 +10,7 @@
 #include "common/base/search.h"
 #include "common/base/time_text.h"
 #include "common/source/export_location.h"
+#include "common/source/kafka_settings.h"
 #include "coordinator/leader/job/export_planner.h"
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/machine/apply/exports.h"
@@ -184,8 +185,10 @@ static void custom_properties(const struct row *row, struct json_writer *out)
 
     for (uint32_t i = 0; i < row->job->source.count; i++) {
         const struct named_text *property = &row->job->source.list[i];
-        if (strncmp(property->name, PREFIX, strlen(PREFIX)) == 0)
-            json_member_str(out, property->name + strlen(PREFIX),
+        const bool has_prefix = strncmp(property->name, PREFIX, strlen(PREFIX)) == 0;
+
+        if (has_prefix || kafka_settings_is_for_tokens(property->name))
+            json_member_str(out, property->name + (has_prefix ? strlen(PREFIX) : 0),
                             job_property_is_secret(property->name) ? "******" : property->value);
     }
 }

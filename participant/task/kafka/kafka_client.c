@@ -1,14 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Configures librdkafka, restricts its hosts and classifies its errors. */
+/* Configures librdkafka, restricts its hosts, gives it tokens and classifies its errors.
+ *
+ * librdkafka logs in with the last token that it was given, on a new connection and before a broker
+ * ends a session. Each task gives it the current token at its start, and twice a second after that.
+ * librdkafka's callback for tokens would come too late for a client that has been idle.
+ *
+ * A broker rejects a wrong token and an expired one alike, and a token does expire while its task
+ * is held up or its server is down. So only the rejection of a fresh token pauses the job. Any other
+ * counts as a lost connection, and makes the client ask for a new token. If that does not help, the
+ * task fails, and the next one opens a client whose token is fresh. */
 #include "participant/task/kafka/kafka_client.h"
 
 #include <netdb.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/bundle.h"
+#include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/source/kafka_settings.h"
+#include "common/source/identity_scope.h"
+#include "participant/task/kafka/kafka_token.h"
+
+#define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+/=_.~%-"
+
+enum {
+    RENEW_MS = 500,
+    SHOWN_WORD_MAX = 23 /* enough for the names of errors and requests */
+};
 
 static const char *const DEFAULTS[][2] = {
     {"client.id", "tidegate"},
@@ -50,17 +69,73 @@ static bool is_rejection(int error, const char *reason)
            strstr(reason, "alert unknown ca") != NULL;
 }
 
-static void on_error(rd_kafka_t *handle, int error, const char *reason, void *client)
+/* Copies a message of librdkafka. A broker's reason for refusing a login may repeat the token or
+ * the keys in it, so long words of that reason become "***". */
+static void hide_tokens(const char *text, char shown[TG_ERRMSG_MAX])
 {
+    const char *reason = strstr(text, "SASL authentication ");
+    size_t used = 0;
+
+    while (*text != '\0' && used + sizeof "***" < TG_ERRMSG_MAX) {
+        const size_t word = reason != NULL && text >= reason ? strspn(text, TOKEN_CHARACTERS) : 0;
+
+        if (word > SHOWN_WORD_MAX) {
+            memcpy(shown + used, "***", strlen("***"));
+            used += strlen("***");
+            text += word;
+        } else {
+            shown[used++] = *text++;
+        }
+    }
+    shown[used] = '\0';
+}
+
+static bool may_have_old_token(const struct kafka_client *client)
+{
+    return client->login.kind != KAFKA_LOGIN_NO_TOKEN &&
+           clock_wall_us(object_options_clock(&client->access)) / 1000 >= client->fresh_until_ms;
+}
+
+/* Runs within rd_kafka_poll(), on the thread that uses the client. */
+static void on_error(rd_kafka_t *handle, int error, const char *reason, void *data)
+{
+    struct kafka_client *client = data;
+    bool is_final = is_rejection(error, reason);
+    char shown[TG_ERRMSG_MAX];
+
     (void)handle;
-    if (error != RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) /* follows a more specific error */
-        record_error(client, is_rejection(error, reason) ? TG_DENIED : TG_UNREACHABLE, reason);
+    if (error == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) /* follows a more specific error */
+        return;
+    if (is_final && error == RD_KAFKA_RESP_ERR__AUTHENTICATION && may_have_old_token(client)) {
+        client->was_rejected = true;
+        is_final = false;
+    }
+    hide_tokens(reason, shown);
+    record_error(client, is_final ? TG_DENIED : TG_UNREACHABLE, shown);
 }
 
 static void on_log(const rd_kafka_t *handle, int level, const char *facility, const char *text)
 {
+    char shown[TG_ERRMSG_MAX];
+
     (void)handle;
-    log_debug("kafka", "%s level=%d text=%s", facility, level, log_quote(text));
+    hide_tokens(text, shown);
+    log_debug("kafka", "%s level=%d text=%s", facility, level, log_quote(shown));
+}
+
+static bool uses_node_identity(const struct kafka_client *client)
+{
+    return client->login.aws.credentials != NULL;
+}
+
+static int check_address(const struct kafka_client *client, const char *name,
+                         const struct sockaddr *address, struct tg_errmsg *msg)
+{
+    const int err = host_policy_check(client->access.hosts, name, address, msg);
+
+    return err == 0 && uses_node_identity(client)
+               ? identity_scope_check_broker(client->access.keys->scope, name, address, msg)
+               : err;
 }
 
 /* Every address passes through here, also those of advertised brokers and those given as numbers. */
@@ -78,7 +153,7 @@ static int resolve(const char *name, const char *service, const struct addrinfo 
     if (status != 0)
         return status;
     for (struct addrinfo **link = list, *entry; (entry = *link) != NULL;) {
-        if (host_policy_check(client->hosts, name, entry->ai_addr, &refusal) == 0) {
+        if (check_address(client, name, entry->ai_addr, &refusal) == 0) {
             link = &entry->ai_next;
         } else {
             *link = entry->ai_next;
@@ -123,6 +198,14 @@ static int limit_queues(rd_kafka_conf_t *conf, uint32_t fetches, struct tg_errms
     return err;
 }
 
+/* The CAs of a job that names none. NULL means those of the system. */
+static const char *default_ca_file(const struct kafka_client *client)
+{
+    const char *file = uses_node_identity(client) ? client->access.keys->ca_file : NULL;
+
+    return file != NULL ? file : bundle_ca_file();
+}
+
 static int configure(struct kafka_client *client, rd_kafka_conf_t *conf, struct tg_errmsg *msg)
 {
     const struct properties *source = &client->source;
@@ -136,8 +219,8 @@ static int configure(struct kafka_client *client, rd_kafka_conf_t *conf, struct 
         err =
             set(conf, kafka_settings_client_name(source->list[i].name), source->list[i].value, msg);
     if (err == 0 && properties_get(source, "property.ssl.ca.pem") == NULL &&
-        bundle_ca_file() != NULL)
-        err = set(conf, "ssl.ca.location", bundle_ca_file(), msg);
+        default_ca_file(client) != NULL)
+        err = set(conf, "ssl.ca.location", default_ca_file(client), msg);
     rd_kafka_conf_set_opaque(conf, client);
     rd_kafka_conf_set_error_cb(conf, on_error);
     rd_kafka_conf_set_log_cb(conf, on_log);
@@ -146,12 +229,14 @@ static int configure(struct kafka_client *client, rd_kafka_conf_t *conf, struct 
 }
 
 int kafka_client_open(struct kafka_client *client, const struct properties *source,
-                      const struct host_policy *hosts, uint32_t fetches, struct tg_errmsg *msg)
+                      const struct object_options *access, uint32_t fetches, struct tg_errmsg *msg)
 {
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
 
-    *client = (struct kafka_client){.hosts = hosts, .lock = PTHREAD_MUTEX_INITIALIZER};
+    *client = (struct kafka_client){
+        .idle_until_ms = UINT64_MAX, .access = *access, .lock = PTHREAD_MUTEX_INITIALIZER};
     record_copy(properties_record, source, &client->source);
+    client->login = kafka_settings_login(&client->source);
     int err = configure(client, conf, msg);
     if (err == 0)
         err = limit_queues(conf, fetches, msg);
@@ -164,6 +249,49 @@ int kafka_client_open(struct kafka_client *client, const struct properties *sour
                    : TG_INVALID;
     }
     return kafka_client_set_topic(client, source, msg);
+}
+
+static int set_token(struct kafka_client *client, const char *token, struct tg_errmsg *msg)
+{
+    /* librdkafka needs a time of expiry and a principal, but only for its callback and its log. */
+    const int64_t expires_ms = (int64_t)(clock_wall_us(clock_system()) / 1000) + 3600 * 1000;
+    const char *extensions = client->login.extensions, *parts[2 * KAFKA_EXTENSIONS_MAX] = {NULL};
+    char *copy = extensions != NULL ? tg_must_strdup(extensions) : NULL;
+    const size_t count = copy != NULL ? kafka_split_extensions(copy, parts) : 0;
+    char reason[TG_ERRMSG_MAX]; /* not reported, since it may quote the token */
+    const rd_kafka_resp_err_t error = rd_kafka_oauthbearer_set_token(
+        client->handle, token, expires_ms, "tidegate", parts, count, reason, sizeof reason);
+
+    free(copy);
+    return error == 0 ? 0
+                      : tg_fail(msg, TG_INVALID, "librdkafka does not take the token: %s",
+                                rd_kafka_err2str(error));
+}
+
+static int renew_token(struct kafka_client *client, struct tg_errmsg *msg)
+{
+    struct kafka_token token = {0};
+
+    if (client->login.kind == KAFKA_LOGIN_NO_TOKEN)
+        return 0;
+    int err = kafka_token_get(&client->login, &client->access, client->was_rejected, &token, msg);
+    if (err == 0)
+        err = set_token(client, buf_cstr(&token.text), msg);
+    if (err == 0 && client->fresh_until_ms == 0)
+        client->fresh_until_ms = token.fresh_until_ms;
+    client->was_rejected = false;
+    const uint64_t now = clock_monotonic_ms(clock_system());
+    client->renew_ms = now + RENEW_MS;
+    client->idle_until_ms = now + token.valid_for_ms / 2;
+    buf_close(&token.text);
+    return err;
+}
+
+int kafka_client_begin_task(struct kafka_client *client, const atomic_bool *stop,
+                            struct tg_errmsg *msg)
+{
+    client->access.stop = stop;
+    return renew_token(client, msg);
 }
 
 int kafka_client_set_topic(struct kafka_client *client, const struct properties *source,
@@ -189,6 +317,8 @@ void kafka_client_close(struct kafka_client *client)
 
 int kafka_client_poll(struct kafka_client *client, struct tg_errmsg *msg)
 {
+    struct tg_errmsg failure = {0};
+
     rd_kafka_poll(client->handle, 0);
     pthread_mutex_lock(&client->lock);
     const int err = client->err;
@@ -197,7 +327,11 @@ int kafka_client_poll(struct kafka_client *client, struct tg_errmsg *msg)
     if (err == TG_UNREACHABLE)
         client->err = 0;
     pthread_mutex_unlock(&client->lock);
-    return err;
+    if ((err != 0 && err != TG_UNREACHABLE) ||
+        clock_monotonic_ms(clock_system()) < client->renew_ms)
+        return err;
+    const int token_err = renew_token(client, &failure);
+    return token_err != 0 ? tg_fail_with(msg, token_err, &failure) : err;
 }
 
 int kafka_error_code(rd_kafka_resp_err_t error)

@@ -28,7 +28,7 @@ struct cached_client {
 };
 
 struct kafka_source {
-    const struct host_policy *hosts;
+    const struct object_options *access;
     struct memory_budget prefetch;
     struct thread_pool *closer; /* closing a client can block, such as on a name lookup */
     pthread_mutex_t lock;       /* guards `idle` */
@@ -62,18 +62,31 @@ static struct buf key_of(const struct msg_task *order)
     for (uint32_t i = 0; i < order->source.count; i++) {
         const char *name = order->source.list[i].name, *value = order->source.list[i].value;
 
-        if (strcmp(name, "kafka_broker_list") == 0 || kafka_settings_client_name(name) != NULL)
+        if (strcmp(name, "kafka_broker_list") == 0 || kafka_settings_client_name(name) != NULL ||
+            kafka_settings_is_for_tokens(name))
             buf_printf(&key, "%s %zu %s", name, strlen(value), value);
     }
     TG_CHECK_MEMORY(key.err == 0);
     return key;
 }
 
-static int acquire(struct kafka_source *source, const struct msg_task *order,
-                   struct cached_client **cached, struct tg_errmsg *msg)
+static int reuse_client(struct kafka_client *client, struct task *task, struct tg_errmsg *msg)
 {
-    struct buf key = key_of(order);
     struct tg_errmsg earlier;
+    const int err = kafka_client_begin_task(client, &task->stop, msg);
+
+    if (err != 0)
+        return err;
+    (void)kafka_client_poll(client, &earlier); /* drops queued connection errors */
+    return task->order.action == TASK_PROBE
+               ? kafka_client_set_topic(client, &task->order.source, msg)
+               : 0;
+}
+
+static int acquire(struct kafka_source *source, struct task *task, struct cached_client **cached,
+                   struct tg_errmsg *msg)
+{
+    struct buf key = key_of(&task->order);
 
     *cached = NULL;
     pthread_mutex_lock(&source->lock);
@@ -87,18 +100,16 @@ static int acquire(struct kafka_source *source, const struct msg_task *order,
     }
     pthread_mutex_unlock(&source->lock);
     if (*cached != NULL) {
-        (void)kafka_client_poll(&(*cached)->client, &earlier); /* drops queued connection errors */
         buf_close(&key);
-        return order->action == TASK_PROBE
-                   ? kafka_client_set_topic(&(*cached)->client, &order->source, msg)
-                   : 0;
+        return reuse_client(&(*cached)->client, task, msg);
     }
     *cached = tg_must_calloc(1, sizeof **cached);
     (*cached)->key = key;
     (*cached)->opened_ms = clock_monotonic_ms(clock_system());
     (*cached)->closing = (struct thread_pool_item){.run = close_client, .data = *cached};
-    return kafka_client_open(&(*cached)->client, &order->source, source->hosts,
-                             count_fetches(order), msg);
+    const int err = kafka_client_open(&(*cached)->client, &task->order.source, source->access,
+                                      count_fetches(&task->order), msg);
+    return err != 0 ? err : kafka_client_begin_task(&(*cached)->client, &task->stop, msg);
 }
 
 /* After an error, the next task starts again from kafka_broker_list. Returns err. */
@@ -106,6 +117,7 @@ static int release(struct kafka_source *source, struct cached_client *cached, in
 {
     cached->expires_ms =
         MIN(clock_monotonic_ms(clock_system()) + IDLE_MS, cached->opened_ms + LIFE_MS);
+    cached->expires_ms = MIN(cached->expires_ms, cached->client.idle_until_ms);
     pthread_mutex_lock(&source->lock);
     for (size_t i = 0; err == 0 && i < IDLE_MAX && cached != NULL; i++) {
         struct cached_client *older =
@@ -123,7 +135,7 @@ static int release(struct kafka_source *source, struct cached_client *cached, in
 static int probe(void *source, struct task *task, struct tg_errmsg *msg)
 {
     struct cached_client *cached;
-    int err = acquire(source, &task->order, &cached, msg);
+    int err = acquire(source, task, &cached, msg);
 
     if (err == 0)
         err = kafka_probe(&cached->client, task, msg);
@@ -136,7 +148,7 @@ static int probe(void *source, struct task *task, struct tg_errmsg *msg)
 static int load(void *source, struct task *task, struct tg_errmsg *msg)
 {
     struct cached_client *cached;
-    int err = kafka_task_error(task, acquire(source, &task->order, &cached, msg), msg);
+    int err = kafka_task_error(task, acquire(source, task, &cached, msg), msg);
 
     if (err == 0)
         err = kafka_batch_load(&cached->client, &((struct kafka_source *)source)->prefetch, task,
@@ -157,13 +169,13 @@ static void expire_clients(void *ctx)
     pthread_mutex_unlock(&source->lock);
 }
 
-void kafka_source_open(const struct host_policy *hosts, struct memory_budget *memory,
+void kafka_source_open(const struct object_options *access, struct memory_budget *memory,
                        struct task_source *source)
 {
     const struct thread_pool_options closer = {.threads_max = IDLE_MAX};
     struct kafka_source *kafka = tg_must_malloc(sizeof *kafka);
 
-    *kafka = (struct kafka_source){.hosts = hosts, .lock = PTHREAD_MUTEX_INITIALIZER};
+    *kafka = (struct kafka_source){.access = access, .lock = PTHREAD_MUTEX_INITIALIZER};
     memory_budget_init(&kafka->prefetch, memory,
                        MAX(memory->limit / 4, KAFKA_PREFETCH_BYTES / 2 * 3), "Routine Loads", NULL);
     kafka->closer = thread_pool_open(&closer, THREAD_POOL_BACKGROUND);

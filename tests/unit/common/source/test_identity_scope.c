@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which requests may carry the node's identity. */
+#include <arpa/inet.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
 #include "common/source/identity_scope.h"
 
-#define SCOPE(locations, endpoints) (&(struct identity_scope){locations, endpoints})
+#define SCOPE(locations, endpoints) (&(struct identity_scope){locations, endpoints, ""})
 
 static bool allows(const struct identity_scope *scope, const char *endpoint, const char *region,
                    const char *url)
@@ -90,6 +92,29 @@ static void only_amazon_has_buckets_as_subdomains(void **state)
                          i == 0 ? 0 : TG_REFUSED);
 }
 
+static bool allows_broker(const char *list, const char *name, const char *ip)
+{
+    struct identity_scope scope = {.locations = "s3://b", .endpoints = "kafka.test"};
+    struct sockaddr_in address = {.sin_family = AF_INET};
+
+    strcpy(scope.brokers, list);
+    assert_int_equal(identity_scope_validate(&scope, NULL), 0);
+    assert_int_equal(inet_pton(AF_INET, ip, &address.sin_addr), 1);
+    return identity_scope_check_broker(&scope, name, (struct sockaddr *)&address, NULL) == 0;
+}
+
+static void only_listed_brokers(void **state)
+{
+    (void)state;
+    assert_false(allows_broker("", "kafka.test", "10.0.0.1"));
+    assert_true(allows_broker("a.test, *.msk.test", "b-1.msk.test", "10.0.0.1"));
+    assert_false(allows_broker("*.msk.test", "b-1.notmsk.test", "10.0.0.1"));
+    assert_true(allows_broker("10.0.0.0/24", "kafka.test", "10.0.0.1"));
+    assert_false(allows_broker("10.0.0.0/24", "kafka.test", "10.0.1.1"));
+    assert_int_equal(identity_scope_validate(&(struct identity_scope){.brokers = "a:9098"}, NULL),
+                     TG_INVALID);
+}
+
 static void mistakes_are_refused(void **state)
 {
     const struct identity_scope *scopes[] = {
@@ -107,6 +132,7 @@ int main(void)
                                        cmocka_unit_test(only_amazon_by_default),
                                        cmocka_unit_test(listed_endpoints_replace_amazon),
                                        cmocka_unit_test(only_amazon_has_buckets_as_subdomains),
+                                       cmocka_unit_test(only_listed_brokers),
                                        cmocka_unit_test(mistakes_are_refused)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

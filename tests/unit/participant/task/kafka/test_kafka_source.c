@@ -2,6 +2,7 @@
 /* Tasks on librdkafka's mock broker. The messages are null, so that no load starts. */
 #include "participant/task/kafka/kafka_source.h"
 
+#include <arpa/inet.h>
 #include <librdkafka/rdkafka.h>
 #include <librdkafka/rdkafka_mock.h>
 #include <pthread.h>
@@ -13,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "common/s3/credentials_cache.h"
 #include "participant/task/kafka/kafka_batch.h"
 
 enum { FETCH_REQUEST = 1, MESSAGES = 3 };
@@ -20,6 +22,7 @@ enum { FETCH_REQUEST = 1, MESSAGES = 3 };
 static rd_kafka_t *producer;
 static rd_kafka_mock_cluster_t *mock;
 static struct host_policy hosts;
+static struct object_options node_access = {.hosts = &hosts};
 static struct task_source source;
 static struct task task;
 static struct memory_budget memory;
@@ -63,7 +66,7 @@ static int setup(void **state)
     properties_set(&task.order.source, "kafka_broker_list", rd_kafka_mock_cluster_bootstraps(mock));
     create_topic("t", 1000);
     memory_budget_init_root(&memory, 1, 0);
-    kafka_source_open(&hosts, &memory, &source);
+    kafka_source_open(&node_access, &memory, &source);
     return 0;
 }
 
@@ -309,6 +312,47 @@ static void test_batch_fails_if_the_topic_has_grown(void **state)
     msg_task_reply_close(&task.reply);
 }
 
+/* Accepts a connection, never responds, and stops the task. */
+static void *stop_on_connection(void *socket)
+{
+    *(int *)socket = accept(*(int *)socket, NULL, NULL);
+    atomic_store(&task.stop, true);
+    return NULL;
+}
+
+static void test_stop_ends_the_wait_for_a_token(void **state)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    const int listener = socket(AF_INET, SOCK_STREAM, 0);
+    int connection = listener;
+    char url[64];
+    pthread_t thread;
+
+    (void)state;
+    assert_int_equal(bind(listener, (struct sockaddr *)&address, sizeof address), 0);
+    assert_int_equal(
+        getsockname(listener, (struct sockaddr *)&address, &(socklen_t){sizeof address}), 0);
+    assert_int_equal(listen(listener, 1), 0);
+    snprintf(url, sizeof url, "http://127.0.0.1:%u/", ntohs(address.sin_port));
+    properties_set(&task.order.source, "property.security.protocol", "SASL_PLAINTEXT");
+    properties_set(&task.order.source, "property.sasl.mechanism", "OAUTHBEARER");
+    properties_set(&task.order.source, "property.sasl.oauthbearer.token.endpoint.url", url);
+    properties_set(&task.order.source, "property.sasl.oauthbearer.client.id", "a");
+    properties_set(&task.order.source, "property.sasl.oauthbearer.client.secret", "b");
+    node_access.keys = credentials_cache_open(NULL);
+    task.order.action = TASK_PROBE;
+
+    assert_int_equal(pthread_create(&thread, NULL, stop_on_connection, &connection), 0);
+    task_run(&task, &source);
+    pthread_join(thread, NULL);
+    assert_int_equal(task.reply.outcome, TASK_RETRY);
+    assert_non_null(strstr(task.reply.error, "was stopped"));
+    msg_task_reply_close(&task.reply);
+    credentials_cache_close(node_access.keys);
+    close(connection);
+    close(listener);
+}
+
 /* Setting builtin.features fails for a feature that librdkafka was built without. */
 static void test_library_has_logins_and_compressions(void **state)
 {
@@ -344,6 +388,7 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_only_a_probe_that_fetches_is_charged, setup, teardown),
         cmocka_unit_test_setup_teardown(test_advertised_brokers_are_restricted, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_stop_ends_the_wait_for_a_token, setup, teardown),
         cmocka_unit_test_setup_teardown(test_client_of_a_deleted_topic_closes, setup, teardown)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
