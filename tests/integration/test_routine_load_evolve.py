@@ -111,7 +111,6 @@ def event(row, **types):
 @pytest.mark.long
 def test_change_events_add_and_widen_columns(cluster, broker):
     c = cluster()
-    broker.create_topic("events", 1)
     int32, int64 = {"type": "int32"}, {"type": "int64"}
     date = int32 | {"name": "io.debezium.time.Date"}
     events = [
@@ -119,16 +118,20 @@ def test_change_events_add_and_widen_columns(cluster, broker):
         event({"k": 2, "n": 2**40, "day": 1}, k=int32, n=int64, day=date),
         event({"k": 3, "m": 3, "day": None}, k=int32, m=int64, day=date),
     ]
-    broker.produce("events", map(json.dumps, events))
+    produce(broker, *events)
     c.sql("CREATE DATABASE d")
-    c.sql("CREATE TABLE d.t (k INT PRIMARY KEY, n INT)")
-    source = {"kafka_topic": "events"}
-    job = Job(c, broker.address, "t", source=source, envelope="debezium", evolve="true")
+    c.sql(
+        "CREATE TABLE d.t (k INT, n INT, seq BIGINT) UNIQUE KEY (k) PROPERTIES "
+        "('enable_unique_key_merge_on_write' = 'true', 'function_column.sequence_col' = 'seq')"
+    )
+    job = Job(c, broker.address, "t", envelope="debezium", evolve="true")
     job.wait_paused("offset 2: the new field `m` has the place of column `n`")
     c.sql("ALTER TABLE d.t RENAME COLUMN n m")
     job.control("RESUME")
     job.wait_keys([1, 2, 3])
-    assert scan(c) == [
+    rows = scan(c)
+    assert all(row.pop("seq") > 0 for row in rows)
+    assert rows == [
         {"k": 1, "m": 1},
         {"k": 2, "m": 2**40, "day": "1970-01-02"},
         {"k": 3, "m": 3},
