@@ -15,6 +15,7 @@ from routine_load import Job
 
 pytestmark = pytest.mark.usefixtures("runs_kafka_client")
 ENVELOPE = {"envelope": "debezium", "desired_concurrent_number": 3}
+FROM_BEGINNING = '"property.kafka_default_offsets" = "OFFSET_BEGINNING"'
 
 
 @pytest.fixture(scope="module")
@@ -180,3 +181,16 @@ def test_plain_job_keeps_the_newest_message(c, broker):
     job.wait_loaded(5)
     assert select(c, "SELECT hex(k), n FROM d.plain ORDER BY n") == [["61", 2], ["30783431", 4]]
     job.control("STOP")
+
+
+def test_example_of_the_guide(c, broker):
+    fill(broker, "sensors", 1, [(0, "roof", '{"celsius": 21.5}', 1_700_000_000_999)])
+    guide = (tide.SOURCE / "docs/guide/routine-load.md").read_text()
+    script = re.search(r"CREATE TABLE shop.sensors.*?(?=;\n```)", guide, re.S)[0]
+    script = script.replace('"localhost:9092"', f'"{broker.address}", {FROM_BEGINNING}')
+    script = script.replace('"format"', '"timezone" = "UTC", "max_batch_rows" = "1", "format"')
+    for statement in script.replace("shop.", "d.").split(";"):
+        c.sql(statement)
+    rows = tide.wait_until("the row is loaded", lambda: select(c, "SELECT * FROM d.sensors"))
+    assert rows == [["roof", 21.5, "2023-11-14 22:13:20", 1_700_000_000_999]]
+    c.sql("STOP ROUTINE LOAD FOR d.sensors_feed")
