@@ -114,7 +114,7 @@ def test_merge_pauses_exactly_at_the_event(c, broker):
     stream = ChangeStream(2)
     for k in range(20):
         stream.write(k, "v")
-    stream.send(20, {"op": "c", "after": {"k": 20, "unknown": 1}})
+    stream.send(20, {"op": "c", "after": {"k": 20, "v": "v", "n": 1, "unknown": 1}})
     for k in range(21, 40):
         stream.write(k, "v")
     fill(broker, "exactly", 3, stream.records)
@@ -122,6 +122,9 @@ def test_merge_pauses_exactly_at_the_event(c, broker):
     job = Job(c, broker.address, "exactly", **ENVELOPE)
     job.wait_paused("the field `unknown`")
     assert select(c, "SELECT count(*), max(k) FROM d.exactly") == [[20, 19]]
+    job.resume_with(evolve="true", max_batch_rows=20)
+    job.wait_loaded(40)
+    assert select(c, "SELECT count(kafka_time), count(`unknown`) FROM d.exactly") == [[40, 1]]
     job.control("STOP")
 
 
