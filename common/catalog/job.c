@@ -129,6 +129,13 @@ bool job_has_envelope(const struct job *job)
     return envelope != NULL && strcasecmp(envelope, "none") != 0;
 }
 
+bool job_target_is_avro(const struct job_target *target)
+{
+    const char *format = properties_get(&target->headers, "format");
+
+    return format != NULL && strcasecmp(format, "avro") == 0;
+}
+
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts)
 {
     char older[UNKNOWN_NAMES_BYTES];
@@ -217,6 +224,7 @@ const char *job_print_places(const struct job *job, struct buf *out)
         add_place(at, strcspn(at, ", "), out);
     const char *names[] = {
         job->kind == EXPORT_JOB ? job->lake.location : properties_get(&job->source, "kafka_topic"),
+        properties_get(&job->source, REGISTRY_URL),
         properties_get(&job->source, "property.sasl.oauthbearer.token.endpoint.url"),
         properties_get(&job->source, "catalog.uri"),
         properties_get(&job->source, "catalog.oauth2-server-uri")};

@@ -221,6 +221,10 @@ static inline bool job_is_lossy(const struct job *job, uint64_t now_us)
     return job->lossy_us != 0 && now_us < job->lossy_us + UINT64_C(3600) * 1000000;
 }
 
+/* The source property with the address of the schema registry; see registry_settings.h. */
+#define REGISTRY_PREFIX "confluent.schema.registry."
+#define REGISTRY_URL    REGISTRY_PREFIX "url"
+
 #define REJECTED_COLUMNS \
     "job VARCHAR(128), kafka_partition INT, kafka_offset BIGINT, reason STRING, message BLOB"
 
@@ -275,6 +279,8 @@ bool job_excludes(const struct job *job, const char *table);
 void job_clear_stale(struct job *job);
 /* True for a Routine Load of change events. */
 bool job_has_envelope(const struct job *job);
+/* True if the messages are Avro. Since feature level 4. */
+bool job_target_is_avro(const struct job_target *target);
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts);
 /* Appends the first few paths of jsonpaths that have stopped matching, separated by commas. */
 void job_print_unmatched_paths(const struct job *job, struct buf *out);

@@ -41,6 +41,8 @@ enum feature {
     /* A table job is retried instead of paused, RESUME restarts a running export, and the state of
      * an Iceberg table has a name that cleaners skip. */
     FEATURE_EXPORT_REPAIR = 4,
+    /* A Routine Load can read Avro, with a schema registry. */
+    FEATURE_AVRO = 4,
     /* Tables record the dropped partitions that exports keep, and a database export can keep them. */
     FEATURE_KEPT_PARTITIONS = 4,
     /* The export of a dropped or replaced table loses its version hint, and gets a last round. */

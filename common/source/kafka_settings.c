@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "common/base/address.h"
+#include "common/source/registry_settings.h"
 
 #define PREFIX           "property."
 #define MECHANISMS       "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER"
@@ -152,7 +153,9 @@ static int refuse(const char *name, struct tg_errmsg *msg)
 {
     const char *advice = "see docs/guide/routine-load.md for the list";
 
-    if (strstr(name, ".location") != NULL)
+    if (strstr(name, "schema.registry") != NULL || strstr(name, "basic.auth") != NULL)
+        advice = "a schema registry takes " REGISTRY_URL ", " REGISTRY_LOGIN " and " REGISTRY_CA;
+    else if (strstr(name, ".location") != NULL)
         advice = "jobs cannot read local files; give the text in property.ssl.ca.pem, "
                  "property.ssl.certificate.pem or property.ssl.key.pem";
     else if (strcmp(name, PREFIX "auto.offset.reset") == 0)
@@ -309,6 +312,8 @@ static int check_security(const struct properties *source, struct tg_errmsg *msg
     for (uint32_t i = 0; i < source->count; i++) {
         const char *name = source->list[i].name;
 
+        if (registry_is_property(name))
+            continue;
         if ((!sasl && strstr(name, ".sasl.") != NULL) || (!tls && strstr(name, ".ssl.") != NULL))
             return tg_fail(msg, TG_INVALID, "%s needs a matching property.security.protocol", name);
     }
@@ -338,7 +343,8 @@ int kafka_settings_check(const struct properties *source, struct tg_errmsg *msg)
     int err = 0;
 
     for (uint32_t i = 0; err == 0 && i < source->count; i++)
-        err = check_value(source->list[i].name, source->list[i].value, msg);
+        if (!registry_is_property(source->list[i].name))
+            err = check_value(source->list[i].name, source->list[i].value, msg);
     if (err == 0)
         err = check_brokers(properties_get(source, "kafka_broker_list"), msg);
     if (err == 0 && (len == 0 || len > TOPIC_LENGTH_MAX || topic[len] != '\0'))

@@ -23,7 +23,8 @@ struct kafka_login {
     struct object_settings aws;
 };
 
-/* Returns 0 or TG_INVALID. The message quotes no value that could be a secret. */
+/* Returns 0 or TG_INVALID. The message quotes no value that could be a secret. Ignores the properties of
+ * registry_settings.h. */
 int kafka_settings_check(const struct properties *source, struct tg_errmsg *msg);
 /* Call it before the properties `given` by a statement are applied to the `stored` ones. Refuses
  * another token server, with TG_INVALID, unless the secret that it would receive is given again. */

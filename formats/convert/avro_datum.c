@@ -122,18 +122,36 @@ static inline void put_char(struct decoder *d, char c)
 
 static inline void put_typed(struct decoder *d, struct column_type type, const void *value)
 {
-    char text[TYPE_TEXT_MAX];
+    struct buf *out = d->out;
 
-    put(d, text, type_print(type, value, text));
+    if (out->capacity - out->len >= TYPE_TEXT_MAX || buf_reserve(out, TYPE_TEXT_MAX) == 0)
+        out->len += type_print(type, value, (char *)out->data + out->len);
+}
+
+/* Whether the text is ASCII that needs no escapes. It tests eight bytes at a time: subtracting n from each
+ * byte sets the top bit of the first one that is below n, and a quote or a backslash is made 0 first. */
+static bool is_plain(struct slice text)
+{
+    const uint64_t ones = UINT64_C(0x0101010101010101);
+    uint64_t marks = 0;
+
+    for (size_t at = 0; at < text.len; at += sizeof marks) {
+        uint64_t word = ones * ' ';
+
+        if (text.len >= sizeof word) /* the last word may overlap the one before it */
+            word = load_u64le(text.data + MIN(at, text.len - sizeof word));
+        else
+            for (size_t i = 0; i < text.len; i++)
+                word = word << 8 | text.data[i];
+        marks |= word | (word - ones * ' ') | ((word ^ ones * '"') - ones) |
+                 ((word ^ ones * '\\') - ones);
+    }
+    return (marks & ones * 0x80) == 0;
 }
 
 static void put_string(struct decoder *d, struct slice text)
 {
-    bool is_plain = true;
-
-    for (size_t i = 0; i < text.len; i++)
-        is_plain &= ((int8_t)text.data[i] >= ' ') & (text.data[i] != '"') & (text.data[i] != '\\');
-    if (is_plain) {
+    if (is_plain(text)) {
         put_char(d, '"');
         put(d, text.data, text.len);
         put_char(d, '"');

@@ -38,16 +38,17 @@ bool debezium_is_placeholder(struct slice text)
 {
     static const struct slice FORMS[] = {
         FORM(DEBEZIUM_PLACEHOLDER),
-        FORM(QUOTED),                                       /* in a JSON column */
-        FORM(IN_BASE64),                                    /* bytea */
-        FORM("{" QUOTED ":" QUOTED "}"),                    /* hstore */
-        FORM("[" QUOTED "]"),                               /* text[] */
-        FORM("[\"" IN_BASE64 "\"]"),                        /* bytea[] */
-        FORM("[\"b68a35a7-17ad-35b3-af2a-ae46edb4545a\"]"), /* uuid[] */
+        FORM(QUOTED),                                                       /* in a JSON column */
+        FORM(IN_BASE64),                                                    /* bytea */
+        FORM("0x5F5F646562657A69756D5F756E617661696C61626C655F76616C7565"), /* bytea, from Avro */
+        FORM("{" QUOTED ":" QUOTED "}"),                                    /* hstore */
+        FORM("[" QUOTED "]"),                                               /* text[] */
+        FORM("[\"" IN_BASE64 "\"]"),                                        /* bytea[] */
+        FORM("[\"b68a35a7-17ad-35b3-af2a-ae46edb4545a\"]"),                 /* uuid[] */
         FORM("[95,95,100,101,98,101,122,105,117,109,95,117,110,97,118,97,105,108,97,98,108,101,95,"
              "118,97,108,117,101]")};
 
-    if (text.len == 0 || memchr("_\"X{[", text.data[0], 5) == NULL)
+    if (text.len == 0 || memchr("_\"X0{[", text.data[0], 6) == NULL)
         return false;
     for (size_t i = 0; i < sizeof FORMS / sizeof FORMS[0]; i++)
         if (slice_equal(text, FORMS[i]))
@@ -636,14 +637,15 @@ static int put_image(struct decoder *d, const struct json_value *schema,
     return put_row(d, schema, row, kind);
 }
 
-/* Removes what JsonConverter wraps a key or a value in. Sets *schema if there is one. */
+/* Removes what JsonConverter wraps a key or a value in. Sets *schema if there is one. A document
+ * that already has a schema is not wrapped. */
 static const struct json_value *unwrap(const struct json_value *document,
                                        const struct json_value **schema)
 {
     const struct json_value *payload = member(document, "payload"),
                             *given = member(document, "schema");
 
-    if (payload == NULL || json_value_count(document) != 1u + (given != NULL) ||
+    if (*schema != NULL || payload == NULL || json_value_count(document) != 1u + (given != NULL) ||
         (json_value_kind(payload) != JSON_OBJECT && json_value_kind(payload) != JSON_NULL))
         return document;
     if (json_value_kind(given) == JSON_OBJECT)
@@ -656,7 +658,7 @@ static const struct json_value *unwrap(const struct json_value *document,
 static int check_key(struct decoder *d, const struct debezium_message *message,
                      const struct json_value *event)
 {
-    const struct json_value *unused, *key = unwrap(message->key, &unused);
+    const struct json_value *unused = message->key_schema, *key = unwrap(message->key, &unused);
     struct json_iter members;
     uint32_t next = 0, keys = 0;
     struct slice name;
@@ -668,7 +670,8 @@ static int check_key(struct decoder *d, const struct debezium_message *message,
                    : tg_fail(d->msg, TG_INVALID,
                              "the message has no JSON key to compare with the table's; give the "
                              "source a primary key or set message.key.columns, use JsonConverter "
-                             "as key.converter, and load a new snapshot");
+                             "or, with the format avro, AvroConverter as key.converter, and load a "
+                             "new snapshot");
     for (json_iter_init(&members, key);
          keys < COLUMNS_MAX && json_iter_member(&members, &name, &unused); keys++) {
         const struct row_target *column = find_column(d->mapping, name, &next);
@@ -720,7 +723,7 @@ static void set_origin(struct decoder *d, uint8_t op, const struct json_value *s
 static int put_event(struct decoder *d, const struct debezium_message *message)
 {
     const struct json_value *key = json_value_get(message->value, DEBEZIUM_TOMBSTONE),
-                            *schema = NULL;
+                            *schema = message->value_schema;
     const struct json_value *event = unwrap(key != NULL ? key : message->value, &schema);
 
     if (json_value_kind(event) == JSON_NULL) /* a tombstone, as tools print it */

@@ -21,6 +21,9 @@ struct debezium_message {
     const struct json_value *value;
     const struct json_value *key; /* NULL if there is none, or it is not JSON */
     bool is_from_kafka;           /* other sources have no keys */
+    /* Kafka Connect's schemas; for a tombstone, both are the key's. Where one is NULL, the value or the key
+     * may be wrapped with a schema of its own. */
+    const struct json_value *value_schema, *key_schema;
 };
 
 /* Appends a JSON array with the rows, at most two, of the flexible partial update that applies a change

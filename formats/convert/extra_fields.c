@@ -9,6 +9,7 @@
 #include "common/base/percent.h"
 #include "common/base/utf8.h"
 #include "common/types/type_binary.h"
+#include "formats/convert/avro_message.h"
 #include "formats/text/frame.h"
 
 void extra_fields_close(struct extra_fields *fields)
@@ -96,6 +97,53 @@ static bool put_key(struct slice key, bool is_binary, struct buf *out)
     return slice_equal_str(key, "\\N");
 }
 
+/* Appends the JSON of an Avro key, or the characters of a string unless it is for a column of documents.
+ * Returns what put_key does. */
+static bool put_avro_key(const struct avro_schemas *schemas, struct slice key,
+                         struct column_type type, struct buf *out)
+{
+    const struct json_value *description = NULL;
+    const size_t begin = out->len;
+    struct json_doc *doc = NULL;
+    const int err = avro_message_decode(schemas, key, out, &description, NULL);
+
+    TG_CHECK(err == 0 || out->err != 0);
+    if (err != 0)
+        return false;
+    const struct slice json = slice_of(out->data + begin, out->len - begin);
+    if (slice_equal_str(json, "null")) {
+        out->len = begin;
+        buf_append_str(out, "\\N");
+        return false;
+    }
+    if (json.data[0] != '"' || type_is_document(type) ||
+        (out->err = json_doc_parse(json.data, json.len, NULL, &doc, NULL)) != 0)
+        return false;
+    out->len = begin;
+    const bool is_literal = put_key(json_value_text(json_doc_root(doc)), false, out);
+
+    json_doc_close(doc);
+    return is_literal;
+}
+
+/* The type of the field's column. A field without one is text. */
+static struct column_type type_of(const struct row_mapping *mapping, const struct row_field *field)
+{
+    return field->target >= 0 ? mapping->targets[field->target].type
+                              : (struct column_type){.kind = TYPE_STRING};
+}
+
+bool extra_fields_has_text_key(const struct row_mapping *mapping)
+{
+    for (uint32_t i = 0; i < mapping->extra_count; i++) {
+        const struct row_field *field = &mapping->fields[mapping->field_count + i];
+
+        if (field->part == MESSAGE_KEY && type_of(mapping, field).kind != TYPE_VARBINARY)
+            return true;
+    }
+    return false;
+}
+
 /* Negative if the message has none. */
 static int64_t number_of(const struct frame_header *header, enum message_part part)
 {
@@ -114,8 +162,8 @@ static int64_t number_of(const struct frame_header *header, enum message_part pa
     return -1;
 }
 
-static void put_message(const struct row_mapping *mapping, const uint8_t *frame, struct buf *out,
-                        struct message_values *values)
+static void put_message(const struct row_mapping *mapping, const struct load_options *options,
+                        const uint8_t *frame, struct buf *out, struct message_values *values)
 {
     const struct frame_header header = frame_header_at(frame);
 
@@ -126,10 +174,14 @@ static void put_message(const struct row_mapping *mapping, const uint8_t *frame,
         const int64_t number = number_of(&header, field->part);
 
         if (field->part == MESSAGE_KEY && header.has_key) {
-            const bool is_binary =
-                field->target >= 0 && mapping->targets[field->target].type.kind == TYPE_VARBINARY;
+            const struct slice key = slice_of(frame + FRAME_HEADER_BYTES, header.key_bytes);
+            const struct column_type type = type_of(mapping, field);
+            const bool is_binary = type.kind == TYPE_VARBINARY;
+            const bool is_avro =
+                options->avro != NULL && !is_binary && avro_message_id(key, &(int32_t){0});
 
-            if (put_key(slice_of(frame + FRAME_HEADER_BYTES, header.key_bytes), is_binary, out))
+            if (is_avro ? put_avro_key(options->avro, key, type, out)
+                        : put_key(key, is_binary, out))
                 values->literal = (int)(mapping->field_count + i);
         } else if (number >= 0) {
             buf_printf(out, "%" PRId64, number);
@@ -141,7 +193,7 @@ static void put_message(const struct row_mapping *mapping, const uint8_t *frame,
 }
 
 int extra_fields_set_messages(struct extra_fields *fields, const struct row_mapping *mapping,
-                              const struct field_rows *rows)
+                              const struct load_options *options, const struct field_rows *rows)
 {
     const uint8_t *frame = rows->frames;
     struct message_values values = {.literal = -1};
@@ -155,7 +207,7 @@ int extra_fields_set_messages(struct extra_fields *fields, const struct row_mapp
         while (rows->lines[row].data > frame + frame_bytes(frame))
             frame += frame_bytes(frame);
         if (row == 0 || frame != previous)
-            put_message(mapping, frame, &fields->text, &values);
+            put_message(mapping, options, frame, &fields->text, &values);
         buf_append(&fields->bounds, values.bounds, fields->stride * sizeof *values.bounds);
         if (values.literal >= 0) {
             const struct field_literal literal = {row, (uint32_t)values.literal};

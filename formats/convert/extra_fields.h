@@ -29,7 +29,10 @@ int extra_fields_set_path(struct extra_fields *fields, const struct load_names *
                           const char *path, struct tg_errmsg *msg);
 /* Sets the values for a batch of framed input. Returns 0 or TG_NOMEM. */
 int extra_fields_set_messages(struct extra_fields *fields, const struct row_mapping *mapping,
-                              const struct field_rows *rows);
+                              const struct load_options *options, const struct field_rows *rows);
+/* Whether a field takes the key of each message as text. In a load of Avro, such a key is decoded, and the
+ * parser must have rejected the message if that fails. */
+bool extra_fields_has_text_key(const struct row_mapping *mapping);
 void extra_fields_close(struct extra_fields *fields);
 
 #endif

@@ -9,8 +9,11 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/base/memory_account.h"
+#include "formats/convert/avro_message.h"
 #include "formats/convert/connect_type.h"
 #include "formats/convert/debezium.h"
+#include "formats/convert/extra_fields.h"
+#include "formats/convert/json_flat.h"
 #include "formats/convert/json_rows.h"
 #include "formats/convert/schema_evolution.h"
 #include "formats/text/body_signature.h"
@@ -33,7 +36,7 @@ struct json_parser {
     size_t cut;                /* start of the text that was handed over, or 0 */
     size_t message_left;       /* see frame_next */
     struct slice key;          /* likewise; zeroed once it is parsed into key_doc */
-    struct frame_header frame; /* of the current change event */
+    struct frame_header frame; /* of the current message */
     size_t line_left;          /* the rest of a line that has several objects */
     bool at_start;
     bool broken;
@@ -52,8 +55,10 @@ struct json_parser {
     struct slice array_line;
     struct json_rows *rows;
     const struct row_mapping *mapping;
-    struct buf event;                /* the rows of a change event, as JSON */
-    const struct json_value *schema; /* Kafka Connect's, of the current message; or NULL */
+    struct buf event;                    /* the rows of a change event, as JSON */
+    const struct json_value *schema;     /* Kafka Connect's, of the current message; or NULL */
+    const struct json_value *key_schema; /* likewise, of its key */
+    struct buf decoded, decoded_key;     /* the current Avro message, as JSON */
 };
 
 int json_parser_open(const struct row_mapping *mapping, const struct load_options *options,
@@ -91,6 +96,8 @@ void json_parser_close(struct json_parser *parser)
     json_pool_close(parser->pool);
     json_rows_close(parser->rows);
     buf_close(&parser->event);
+    buf_close(&parser->decoded);
+    buf_close(&parser->decoded_key);
     memory_free(parser->data);
     free(parser);
 }
@@ -130,7 +137,7 @@ size_t json_parser_memory(const struct json_parser *parser)
     size_t text = parser->capacity + PADDING;
     /* A large document is parsed outside the pool; estimate its copy and its values. */
     bool large = parser->mode == DOCUMENT || parser->capacity > 2 * JSON_CHUNK_BYTES;
-    return text + json_pool_bytes(parser->pool) + (large ? 2 * text : 0);
+    return text + parser->decoded.capacity + json_pool_bytes(parser->pool) + (large ? 2 * text : 0);
 }
 
 void json_parser_filled(struct json_parser *parser, size_t n)
@@ -231,12 +238,13 @@ static const struct json_value *last_element(const struct json_value *array)
 static int add_event(struct json_parser *p, struct slice line)
 {
     struct debezium_message message = {.value = json_doc_root(p->doc),
+                                       .value_schema = p->schema,
+                                       .key_schema = p->key_schema,
                                        .is_from_kafka = p->mode == MESSAGES};
     struct row_event event;
     struct tg_errmsg reason;
 
     if (p->key.data != NULL) { /* once for a message, which may have millions of documents */
-        p->frame = frame_header_at(p->key.data - FRAME_HEADER_BYTES);
         json_doc_close(p->key_doc);
         p->key_doc = NULL;
         if (p->key.len > 0 &&
@@ -418,7 +426,7 @@ static int add_line(struct json_parser *p, struct slice line, bool final)
     struct tg_errmsg reason;
 
     line = trim(line);
-    if (line.len == 0 || (p->may_be_flat && json_rows_add_flat(p->rows, line)))
+    if (line.len == 0 || (p->may_be_flat && json_rows_add_flat(p->rows, line, line)))
         return 0;
     int err = json_doc_parse(line.data, line.len, p->pool, &p->doc, &reason);
     if (err == TG_SYNTAX && begin_objects(p, line))
@@ -477,13 +485,19 @@ static int add_first_document(struct json_parser *p, struct slice text, size_t *
     struct tg_errmsg reason;
 
     *used = text.len;
-    if (text.len == 0 || (p->may_be_flat && json_rows_add_flat(p->rows, text)))
+    if (text.len == 0 || (p->may_be_flat && json_rows_add_flat(p->rows, text, text)))
         return 0;
     int err = json_doc_parse_first(text.data, text.len, p->pool, &p->doc, used, &reason);
     /* A scalar is no row, and what follows it is probably the rest of a truncated object. */
     if (err != 0 || (text.data[0] != '{' && text.data[0] != '['))
         *used = text.len;
     return add_parsed(p, slice_of(text.data, *used), err, &reason);
+}
+
+static void begin_message(struct json_parser *p, const uint8_t *frame)
+{
+    p->frame = frame_header_at(frame);
+    json_rows_summary(p->rows)->messages++;
 }
 
 /* Like frame_next, and counts a new message. */
@@ -493,7 +507,7 @@ static bool continue_message(struct json_parser *p)
         return true;
     if (!frame_next(p->data, p->len, &p->from, &p->message_left, &p->key))
         return false;
-    json_rows_summary(p->rows)->messages++;
+    begin_message(p, p->key.data - FRAME_HEADER_BYTES);
     return true;
 }
 
@@ -509,6 +523,88 @@ static int split_messages(struct json_parser *p)
         err = add_first_document(p, slice_of(p->data + p->from, p->message_left), &used);
         p->from += used;
         p->message_left -= used;
+    }
+    return err;
+}
+
+/* ---- by Avro message ---- */
+
+/* Sets p->key to the key's JSON, or to the key itself if that is not Avro or is loaded as bytes. Fails like
+ * avro_message_decode, but never with TG_SYNTAX: the value is a row, which must not be skipped as noise. */
+static int decode_key(struct json_parser *p, struct slice key, struct tg_errmsg *reason)
+{
+    p->key = key;
+    p->key_schema = NULL;
+    if (!avro_message_id(key, &(int32_t){0}) ||
+        !(p->options->is_debezium || extra_fields_has_text_key(p->mapping)))
+        return 0;
+    buf_clear(&p->decoded_key);
+    const int err =
+        avro_message_decode(p->options->avro, key, &p->decoded_key, &p->key_schema, reason);
+
+    p->key = buf_slice(&p->decoded_key);
+    return err == 0 || err == TG_NOMEM
+               ? err
+               : tg_wrap(reason, TG_INVALID, "could not decode the Avro key");
+}
+
+/* Sets p->decoded, p->schema, and what decode_key sets. Fails like avro_message_decode. */
+static int decode_message(struct json_parser *p, struct slice key, struct slice value,
+                          struct tg_errmsg *reason)
+{
+    const bool is_tombstone = p->frame.is_tombstone;
+
+    buf_clear(&p->decoded);
+    int err = is_tombstone
+                  ? 0
+                  : avro_message_decode(p->options->avro, value, &p->decoded, &p->schema, reason);
+
+    if (err != 0)
+        return err == TG_NOMEM ? err : tg_wrap(reason, err, "could not decode the Avro message");
+    if ((err = decode_key(p, key, reason)) != 0)
+        return err;
+    if (is_tombstone) {
+        buf_append_str(&p->decoded, "{\"" DEBEZIUM_TOMBSTONE "\":");
+        buf_append(&p->decoded, p->key.data, p->key.len);
+        buf_append_u8(&p->decoded, '}');
+        p->schema = p->key_schema;
+    }
+    return buf_reserve(&p->decoded, FLAT_SLACK);
+}
+
+/* The line of each row is the message as it was sent, by which the error log finds its frame. */
+static int add_avro_message(struct json_parser *p, const uint8_t *frame)
+{
+    const struct slice key = slice_of(frame + FRAME_HEADER_BYTES, p->frame.key_bytes);
+    const struct slice line = slice_of(key.data + key.len, p->frame.bytes);
+    struct tg_errmsg reason;
+    int err = decode_message(p, key, line, &reason);
+
+    if (err == TG_NOMEM)
+        return err;
+    if (err != 0)
+        return err == TG_SYNTAX ? json_rows_add_bad(p->rows, excerpt(line), "%s", reason.text)
+                                : json_rows_reject(p->rows, NULL, excerpt(line), reason.text);
+    /* The fast path would not compare the message's schema with the table. */
+    if (p->may_be_flat && p->mapping->evolution == NULL &&
+        json_rows_add_flat(p->rows, buf_slice(&p->decoded), line))
+        return 0;
+    err = json_doc_parse(p->decoded.data, p->decoded.len, p->pool, &p->doc, &reason);
+    return add_parsed(p, line, err, &reason);
+}
+
+static int split_avro_messages(struct json_parser *p)
+{
+    int err = 0;
+
+    while (err == 0 && !json_rows_full(p->rows) && !p->in_array &&
+           p->len - p->from >= FRAME_HEADER_BYTES &&
+           p->len - p->from >= frame_bytes(p->data + p->from)) {
+        const uint8_t *frame = p->data + p->from;
+
+        begin_message(p, frame);
+        p->from += frame_bytes(frame);
+        err = add_avro_message(p, frame);
     }
     return err;
 }
@@ -649,7 +745,7 @@ int json_parser_split(struct json_parser *parser, bool final, struct field_rows 
         if (p->mode == BY_LINE)
             err = split_lines(p, final);
         else if (p->mode == MESSAGES)
-            err = split_messages(p);
+            err = p->options->avro != NULL ? split_avro_messages(p) : split_messages(p);
         else if (p->mode == ARRAY)
             err = split_array(p, final);
         else

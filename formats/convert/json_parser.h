@@ -5,7 +5,8 @@
  * - strip_outer_array: one array, streamed by element; a syntax error fails the load.
  * - Neither, or an array with json_root: one document of up to JSON_DOCUMENT_BYTES_MAX.
  *
- * With framed input, each message is instead a sequence of documents.
+ * With framed input, each message is instead a sequence of documents, or with options->avro one datum,
+ * which is first decoded into a document.
  *
  * Numbers keep their source text. A missing key gets the column's default; null is NULL. */
 #ifndef TG_FORMATS_CONVERT_JSON_PARSER_H

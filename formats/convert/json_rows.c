@@ -842,7 +842,7 @@ static bool read_flat(struct json_rows *r, struct slice line)
     return step == FLAT_END;
 }
 
-bool json_rows_add_flat(struct json_rows *rows, struct slice line)
+bool json_rows_add_flat(struct json_rows *rows, struct slice json, struct slice line)
 {
     struct json_rows *r = rows;
     struct row_state row_state = {0};
@@ -853,7 +853,7 @@ bool json_rows_add_flat(struct json_rows *rows, struct slice line)
 
     if (!json_flat_should_try(&r->flat))
         return false;
-    matched = r->flat.fields > 0 && read_flat(r, line);
+    matched = r->flat.fields > 0 && read_flat(r, json);
     if (matched && r->flat.fields < r->columns) {
         r->row_number++;
         for (uint32_t i = 0; i < r->flat.count; i++)

@@ -36,9 +36,9 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
 /* The same, and lists the event with the number of its row. */
 int json_rows_add_event(struct json_rows *rows, const struct json_value *value, struct slice line,
                         struct row_event event);
-/* Tries the fast path of json_flat.h; FLAT_SLACK bytes after the line must be readable. Returns
- * false, adding nothing, if the line needs the full parser. */
-bool json_rows_add_flat(struct json_rows *rows, struct slice line);
+/* Tries the fast path of json_flat.h; FLAT_SLACK bytes after `json` must be readable. `line` is as for
+ * json_rows_add, but not empty. Returns false, adding nothing, if the text needs the full parser. */
+bool json_rows_add_flat(struct json_rows *rows, struct slice json, struct slice line);
 /* Whether `value` is an object with a delete sign that is set and would matter to this load. */
 bool json_rows_marks_delete(const struct json_rows *rows, const struct json_value *value);
 /* Adds a bad row for a malformed document. */

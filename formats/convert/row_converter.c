@@ -847,7 +847,7 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
         return 0;
     int err = reserve_rows(c, rows->rows);
     if (err == 0 && rows->frames != NULL && c->mapping->extra_count > 0)
-        err = extra_fields_set_messages(&c->extra, c->mapping, rows);
+        err = extra_fields_set_messages(&c->extra, c->mapping, c->options, rows);
     if (err == 0 && (c->mapping->by_row || c->mapping->marks_copies))
         err = row_rules_fill(c->mapping, rows, rules_of(c));
     if (err == 0 && c->mapping->program != NULL)

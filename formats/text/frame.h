@@ -15,8 +15,9 @@ struct frame_header {
     uint32_t bytes;     /* of the message */
     uint32_t key_bytes; /* of its key, which lies between the header and the message */
     uint16_t partition;
-    bool is_rejected; /* set by the error log */
-    bool has_key;     /* which may be empty; false also if the load needs no keys */
+    bool is_rejected;  /* set by the error log */
+    bool has_key;      /* which may be empty; false also if the load needs no keys */
+    bool is_tombstone; /* in Avro input: it has no value, and its key stands in for that */
     int64_t offset;
     int64_t timestamp_ms; /* Unix; negative if the message has none */
     int64_t sequence;     /* see job_cursor.sequence; 0 if the load needs none */

@@ -49,6 +49,8 @@ struct load_options {
     bool is_parquet; /* with LOAD_ARROW: a converter makes the stream from each file */
     enum load_compression compression;
     bool framed; /* see frame.h; set by the source, not by a header */
+    /* If set, the frames of a JSON load hold Avro; see avro_message.h. Set by the source; borrowed. */
+    const struct avro_schemas *avro;
     uint64_t timeout_ms;
     bool two_phase_commit;
     bool group_commit; /* changes only the label and the fields of the response */

@@ -233,10 +233,13 @@ int task_load(struct task *task, struct load_request request, struct tg_errmsg *
                    result->message);
 }
 
-static const char *header(void *headers, const char *name)
+static const char *header(void *ctx, const char *name)
 {
-    const char *value = properties_get(headers, name);
+    const struct job_target *target = ctx;
+    const char *value = properties_get(&target->headers, name);
 
+    if (strcmp(name, "format") == 0 && job_target_is_avro(target))
+        return "json"; /* which the parser makes of it; see load_options.avro */
     /* A job that has recorded no zone must not follow the cluster's. */
     return value == NULL && strcmp(name, "timezone") == 0 ? TIME_ZONE_LEGACY : value;
 }
@@ -246,7 +249,7 @@ static int prepare(struct task *task, struct tg_errmsg *msg)
     struct msg_task *order = &task->order;
     struct load_options *options = &task->options;
     struct job_batch *batch = &task->reply.batch;
-    int err = load_options_parse(header, &order->target.headers, "", options, msg);
+    int err = load_options_parse(header, &order->target, "", options, msg);
 
     /* The error limits span tasks, so the commit applies them. */
     options->max_filter_ratio = order->limits.error_ratio > 0 ? 1 : 0;

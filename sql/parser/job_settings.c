@@ -14,6 +14,7 @@
 #include "common/source/broker_settings.h"
 #include "common/source/catalog_settings.h"
 #include "common/source/kafka_settings.h"
+#include "common/source/registry_settings.h"
 #include "common/types/time_zone.h"
 #include "sql/expr/civil_time.h"
 
@@ -55,6 +56,7 @@ bool job_property_gives_access(const char *name)
         return true;
     return is_in(name, "s3.endpoint s3.credentials s3.role_arn kafka_broker_list catalog.type "
                        "catalog.uri catalog.oauth2-server-uri") ||
+           registry_is_property(name) ||
            ((is_in(name, STORE_PROPERTIES) || catalog_is_property(name) ||
              kafka_settings_client_name(name) != NULL) &&
             job_property_is_secret(name));
@@ -258,7 +260,7 @@ static int check_headers(enum job_kind kind, const struct properties *headers,
 {
     const char *format = properties_get(headers, "format");
     const char *envelope = properties_get(headers, "envelope");
-    const char *formats = kind == ROUTINE_LOAD ? "csv json" : FILE_FORMATS;
+    const char *formats = kind == ROUTINE_LOAD ? "csv json avro" : FILE_FORMATS;
     struct time_zone zone;
 
     if (format != NULL && !is_in(format, formats))
@@ -437,6 +439,8 @@ static int check_source(struct job *job, struct tg_errmsg *msg)
         return TG_INVALID;
     if (job->lake.is_database && check_database_export(job, msg) != 0)
         return TG_INVALID;
+    if (job->kind == ROUTINE_LOAD && registry_settings_complete(job, msg) != 0)
+        return TG_INVALID;
     if (job->kind == ROUTINE_LOAD)
         return kafka_settings_check(&job->source, msg);
     return job->kind == EXPORT_JOB ? catalog_settings_complete(job, msg)
@@ -491,6 +495,7 @@ int job_settings_apply(const struct statement *stmt, struct job *job, struct tg_
         job->start.offset = JOB_OFFSET_BEGINNING; /* where the snapshot is */
     if (err == 0 && job->kind == ROUTINE_LOAD)
         err = set_positions(source, job, msg);
+    registry_settings_prepare(&job->source, source);
     for (uint32_t i = 0; err == 0 && i < source->count; i++)
         if (job->kind != ROUTINE_LOAD || !is_in(source->list[i].name, POSITIONS))
             err = set(&job->source, &source->list[i], msg);

@@ -42,7 +42,8 @@ static void decode(const struct json_value *message, uint8_t kind, bool evolves)
     const struct schema_column columns[] = {
         {.name = "k", .type = {.kind = TYPE_INT}, .is_key = true},
         {.name = "v", .type = {.kind = kind}, .nullable = true}};
-    const struct debezium_message keyed = {message, json_value_get(message, "key"), true};
+    const struct debezium_message keyed = {
+        .value = message, .key = json_value_get(message, "key"), .is_from_kafka = true};
     struct schema schema;
     struct load_options options;
     struct row_mapping mapping;

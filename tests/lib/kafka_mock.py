@@ -70,7 +70,7 @@ class Broker:
             assert call("mock_broker_push_request_error_rtts", self.mock, *delay) == 0
 
     def produce(self, topic, values, partition=0, key=None):
-        """The values are ASCII text or None."""
+        """The values and the key are ASCII text, bytes or None."""
         handle = call("topic_new", self.producer, topic, None, returns=Handle)
         for value in values:
             texts = (value, c_size_t(len(value or "")), key, c_size_t(len(key or "")))

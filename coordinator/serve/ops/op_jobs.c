@@ -361,6 +361,8 @@ static int propose_job(struct op_call *call, struct tg_errmsg *msg)
 
     int err =
         job_uses_node_identity(&call->draft.job) ? op_authorize(call, PRIV_ADMIN, "", "", msg) : 0;
+    if (err == 0 && job_target_is_avro(&call->draft.job.targets[0]))
+        err = state_require_level(op_state(call), FEATURE_AVRO, "the format avro", msg);
     if (err == 0 && call->draft.job.lake.is_database &&
         call->draft.job.lake.keep_dropped_partitions)
         err = state_require_level(op_state(call), FEATURE_KEPT_PARTITIONS,

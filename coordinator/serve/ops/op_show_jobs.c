@@ -177,6 +177,8 @@ static void source_properties(const struct row *row, struct json_writer *out)
     print_property(out, "topic", properties_get(&row->job->source, "kafka_topic"));
     json_member_str(out, "currentKafkaPartitions", partitions);
     print_property(out, "brokerList", properties_get(&row->job->source, "kafka_broker_list"));
+    if (properties_get(&row->job->source, REGISTRY_URL) != NULL) /* it is stored without a login */
+        print_property(out, "schemaRegistryUrl", properties_get(&row->job->source, REGISTRY_URL));
 }
 
 static void custom_properties(const struct row *row, struct json_writer *out)

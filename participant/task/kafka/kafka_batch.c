@@ -389,12 +389,17 @@ static void take_message(struct batch *b, struct partition_state *p,
                  b->task->rejected.len >= TASK_REJECTED_BYTES ||
                  (b->messages == b->task->order.repeated && !b->is_extended);
     b->text = slice_of(message->payload, message->len);
+    const bool is_avro = b->task->options.avro != NULL;
+    const struct slice key = slice_of(message->key, MIN(message->key_len, STRING_BYTES_MAX));
     /* Kafka's compaction may have removed the delete event that a tombstone follows. */
-    if (message->len == 0 && message->key_len > 0 && b->task->options.is_debezium &&
-        (follows_gap || *(const char *)message->key == '{')) {
+    const bool deletes = message->len == 0 && key.len > 0 && b->task->options.is_debezium &&
+                         (follows_gap || key.data[0] == '{' || (is_avro && key.data[0] == 0));
+    if (deletes && is_avro) {
+        b->text = key;
+    } else if (deletes) {
         buf_clear(&b->tombstone);
-        buf_printf(&b->tombstone, "{\"" DEBEZIUM_TOMBSTONE "\":%.*s}",
-                   (int)MIN(message->key_len, STRING_BYTES_MAX), (const char *)message->key);
+        buf_printf(&b->tombstone, "{\"" DEBEZIUM_TOMBSTONE "\":%.*s}", (int)key.len,
+                   (const char *)key.data);
         b->text = buf_slice(&b->tombstone);
     }
     if (b->text.len == 0) {
@@ -408,6 +413,7 @@ static void take_message(struct batch *b, struct partition_state *p,
     b->frame = (struct frame_header){.bytes = (uint32_t)b->text.len,
                                      .key_bytes = (uint32_t)b->key.len,
                                      .partition = (uint16_t)message->partition,
+                                     .is_tombstone = deletes && is_avro,
                                      .has_key = has_key,
                                      .offset = message->offset,
                                      .timestamp_ms = rd_kafka_message_timestamp(message, NULL),
@@ -534,9 +540,25 @@ static int end_batch(struct batch *b, struct tg_errmsg *msg)
                : err;
 }
 
+/* Gets the schemas of the current frame before the parser does. A registry may be slow, and its schemas
+ * large, so each lookup can end the batch. */
+static int prepare_schemas(struct batch *b, struct tg_errmsg *msg)
+{
+    struct schema_registry *registry = b->fetch.client->registry;
+    const uint64_t lookups = registry->lookups;
+    int err = schema_registry_prepare(registry, b->key, msg);
+
+    if (err == 0)
+        err = schema_registry_prepare(registry, b->text, msg);
+    if (registry->lookups > lookups && b->messages > 1)
+        b->is_full |= registry->schemas.bytes >= SCHEMA_REGISTRY_CACHE_BYTES || time_is_up(b);
+    return err;
+}
+
 /* Waits until there is a frame to read or the batch has ended. */
 static int advance(struct batch *b, struct tg_errmsg *msg)
 {
+    struct schema_registry *registry = b->fetch.client->registry;
     const rd_kafka_message_t *message;
     int err = 0;
 
@@ -545,7 +567,11 @@ static int advance(struct batch *b, struct tg_errmsg *msg)
             err = end_batch(b, msg);
         } else if ((err = next_message(b, &message, msg)) == 0 && message != NULL) {
             err = take(b, message, msg);
+            if (err == 0 && registry != NULL && b->text.len > 0)
+                err = prepare_schemas(b, msg);
         } else {
+            if (registry != NULL) /* the fetch has received further messages */
+                schema_registry_forget_unknown(registry);
             b->is_full = !follow_backlog(b) || time_is_up(b);
         }
     }
@@ -629,6 +655,8 @@ static int load_batch(struct kafka_client *client, struct memory_budget *prefetc
     b->task = task;
     b->source = (struct load_source){.read = read_frames, .accept = extend_interval, .ctx = b};
     b->memory = prefetch;
+    if (client->registry != NULL)
+        schema_registry_begin(client->registry, &task->stop);
     wait_for_memory(b);
     b->began_ms = b->message_ms = b->backlog_ms = now_ms();
     kafka_fetch_open(&b->fetch, client);

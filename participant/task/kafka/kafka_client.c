@@ -311,6 +311,7 @@ void kafka_client_close(struct kafka_client *client)
         rd_kafka_topic_destroy(client->topic);
     if (client->handle != NULL)
         rd_kafka_destroy(client->handle);
+    schema_registry_close(client->registry);
     record_close(properties_record, &client->source);
     pthread_mutex_destroy(&client->lock);
 }

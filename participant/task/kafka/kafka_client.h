@@ -10,10 +10,12 @@
 #include "common/catalog/properties.h"
 #include "common/s3/object_options.h"
 #include "common/source/kafka_settings.h"
+#include "participant/task/kafka/schema_registry.h"
 
 struct kafka_client {
     rd_kafka_t *handle;
     rd_kafka_topic_t *topic;
+    struct schema_registry *registry; /* NULL unless it has loaded Avro; owned */
     /* Monotonic. Close an unused client by then, or it would log in with an expired token. */
     uint64_t idle_until_ms;
 

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 #include "common/source/kafka_settings.h"
 #include "participant/task/kafka/kafka_batch.h"
@@ -145,11 +146,28 @@ static int probe(void *source, struct task *task, struct tg_errmsg *msg)
     return release(source, cached, kafka_task_error(task, err, msg));
 }
 
+/* The clients of loads belong to one generation of one job, and so do their schemas. */
+static void attach_registry(struct kafka_source *source, struct kafka_client *client,
+                            struct task *task)
+{
+    const struct schema_registry_options options = {
+        .hosts = source->access->hosts,
+        .memory = source->prefetch.parent,
+        .user = fair_share_user(task->order.owner),
+        .form = task->options.is_debezium ? AVRO_FORM_CONNECT : AVRO_FORM_TEXT};
+
+    if (client->registry == NULL)
+        client->registry = schema_registry_open(&task->order.source, &options);
+    task->options.avro = &client->registry->schemas;
+}
+
 static int load(void *source, struct task *task, struct tg_errmsg *msg)
 {
     struct cached_client *cached;
     int err = kafka_task_error(task, acquire(source, task, &cached, msg), msg);
 
+    if (err == 0 && job_target_is_avro(&task->order.target))
+        attach_registry(source, &cached->client, task);
     if (err == 0)
         err = kafka_batch_load(&cached->client, &((struct kafka_source *)source)->prefetch, task,
                                msg);

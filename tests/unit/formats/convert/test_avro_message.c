@@ -136,6 +136,25 @@ static void test_primitives(void **state)
     check(LOGICAL("long", "date"), "02", "1");
 }
 
+static void test_every_byte_at_every_place_of_a_string(void **state)
+{
+    (void)state;
+    for (uint8_t len = 1; len <= 17; len++)
+        for (unsigned n = 0; n < len * 256u; n++) {
+            uint8_t datum[] = "?aaaaaaaaaaaaaaaaa";
+            struct buf expected = BUF_INIT;
+
+            datum[0] = (uint8_t)(2 * len);
+            datum[1 + n / 256] = (uint8_t)n;
+            json_append_string(&expected, slice_of(datum + 1, len));
+            replace(&expected, '"', '\'');
+            assert_int_equal(decode("'string'", slice_of(datum, len + 1u)),
+                             n % 256 < 0x80 ? 0 : TG_SYNTAX);
+            assert_true(n % 256 >= 0x80 || slice_equal(buf_slice(&result), buf_slice(&expected)));
+            buf_close(&expected);
+        }
+}
+
 static void test_containers(void **state)
 {
     (void)state;
@@ -202,38 +221,52 @@ static void test_decimals_and_uuids(void **state)
 
 static void test_connect_types_in_both_forms(void **state)
 {
-    static const char
-        SCHEMA[] = ARRAY(RECORD("R",
-                                FIELD("a", "{'type':'long','connect.name':'io.debezium.time."
-                                           "MicroTimestamp'}") "," FIELD(
-                                    "b", "{'type':'long','logicalType':'timestamp-millis',"
-                                         "'connect.name':'org.apache.kafka.connect.data.Timestamp'"
-                                         "}") "," FIELD("c",
-                                                        LOGICAL(
-                                                            "long",
-                                                            "timestamp-millis")) "," FIELD("d",
-                                                                                           RECORD(
-                                                                                               "io."
-                                                                                               "deb"
-                                                                                               "ezi"
-                                                                                               "um."
-                                                                                               "dat"
-                                                                                               "a."
-                                                                                               "Var"
-                                                                                               "iab"
-                                                                                               "leS"
-                                                                                               "cal"
-                                                                                               "eDe"
-                                                                                               "cim"
-                                                                                               "al",
-                                                                                               FIELD("scale", "'int'") "," FIELD(
-                                                                                                   "value",
-                                                                                                   "'bytes'"))) "," FIELD("e",
-                                                                                                                          ARRAY(RECORD(
-                                                                                                                              "io.confluent.connect.avro.MapEntry",
-                                                                                                                              FIELD("key", "'int'") "," FIELD(
-                                                                                                                                  "value",
-                                                                                                                                  "'bytes'"))))));
+    static const char SCHEMA[] = ARRAY(RECORD(
+        "R",
+        FIELD(
+            "a",
+            "{'type':'long','connect.name':'io.debezium.time."
+            "MicroTimestamp'}") "," FIELD("b",
+                                          "{'type':'long','logicalType':'timestamp-millis',"
+                                          "'connect.name':'org.apache.kafka.connect.data.Timestamp'"
+                                          "}") "," FIELD("c",
+                                                         LOGICAL(
+                                                             "long",
+                                                             "timestamp-millis")) "," FIELD("d",
+                                                                                            RECORD(
+                                                                                                "io"
+                                                                                                "."
+                                                                                                "de"
+                                                                                                "b"
+                                                                                                "ez"
+                                                                                                "i"
+                                                                                                "um"
+                                                                                                "."
+                                                                                                "da"
+                                                                                                "t"
+                                                                                                "a."
+                                                                                                "Va"
+                                                                                                "r"
+                                                                                                "ia"
+                                                                                                "b"
+                                                                                                "le"
+                                                                                                "S"
+                                                                                                "ca"
+                                                                                                "l"
+                                                                                                "eD"
+                                                                                                "e"
+                                                                                                "ci"
+                                                                                                "m"
+                                                                                                "a"
+                                                                                                "l",
+                                                                                                FIELD("scale", "'int'") "," FIELD(
+                                                                                                    "value",
+                                                                                                    "'bytes'"))) "," FIELD("e",
+                                                                                                                           ARRAY(RECORD(
+                                                                                                                               "io.confluent.connect.avro.MapEntry",
+                                                                                                                               FIELD("key", "'int'") "," FIELD(
+                                                                                                                                   "value",
+                                                                                                                                   "'bytes'"))))));
     static const char DATUM[] = "02 02 02 02 02 02 0f 02 02 02 61 00 00";
 
     (void)state;
@@ -432,6 +465,7 @@ static void test_wire_format(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {TEST(test_primitives),
+                                       TEST(test_every_byte_at_every_place_of_a_string),
                                        TEST(test_containers),
                                        TEST(test_records_of_a_union_are_told_apart),
                                        TEST(test_times),

@@ -1,0 +1,319 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Each failure must be blamed on the right party. If the registry says that it has no such schema, or the
+ * schema is one that we cannot use, the message is bad. After any other response the message may be good,
+ * so the batch fails and the message stays in Kafka.
+ *
+ * The requests and error codes are those of the API reference of Confluent's Schema Registry. */
+#include "participant/task/kafka/schema_registry.h"
+
+#include <sys/param.h>
+#include <time.h>
+
+#include "common/base/ascii.h"
+#include "common/base/base64.h"
+#include "common/base/check.h"
+#include "common/base/percent.h"
+#include "common/source/registry_settings.h"
+
+enum {
+    REQUEST_MS = 20000,
+    LOOKUP_MS = 60000, /* for a schema with all its references */
+    RETRY_MS = 2000,   /* before an error of the registry fails the batch */
+    /* After an id that gave no usable schema. A topic of garbage must not flood the registry. */
+    FUTILE_PAUSE_MS = 20,
+    REFERENCES_MAX = 100,
+    SUBJECT_BYTES_MAX = 1024,
+    RESPONSES_BYTES_MAX =
+        2 * AVRO_SCHEMA_BYTES_MAX /* of one lookup; a response escapes its schema */
+};
+
+/* The values of error_code. */
+#define NO_SUCH_SCHEMA  "40403"
+#define NO_SUCH_SUBJECT "40401 40402" /* or version */
+
+/* The work for one id. Its functions return TG_NOT_FOUND if the registry lacks what they ask for, and
+ * TG_UNSUPPORTED if the schema is unusable. */
+struct lookup {
+    struct schema_registry *registry;
+    uint64_t deadline_ms;
+    size_t bytes_left;
+    /* The requests: that of the id, and then one for each distinct reference. */
+    uint32_t count;
+    struct buf urls[1 + REFERENCES_MAX];
+    struct json_doc *responses[1 + REFERENCES_MAX];
+    /* The schemas in those responses, each after the ones that it refers to. */
+    uint32_t text_count;
+    struct slice texts[1 + REFERENCES_MAX];
+    struct tg_errmsg *msg;
+};
+
+static uint64_t now_ms(void)
+{
+    return clock_monotonic_ms(clock_system());
+}
+
+/* ---- Requests ---- */
+
+/* A proxy, or a server at a wrong path, also responds with 404, but not with these codes. */
+static int classify_not_found(struct lookup *l, const char *codes)
+{
+    const struct transfer *t = &l->registry->transfer;
+    struct json_doc *doc = NULL;
+
+    if (json_doc_parse(t->body.data, t->body.len, NULL, &doc, NULL) == TG_NOMEM)
+        return TG_NOMEM;
+    const bool is_missing =
+        doc != NULL &&
+        ascii_list_has(codes, ' ',
+                       json_value_text(json_value_get(json_doc_root(doc), "error_code")));
+
+    json_doc_close(doc);
+    return is_missing ? TG_NOT_FOUND
+                      : tg_fail(l->msg, TG_UNREACHABLE,
+                                "HTTP %ld, without a registry's error code; check " REGISTRY_URL,
+                                t->status);
+}
+
+/* Leaves the response in the transfer's body. */
+static int download(struct lookup *l, const char *url)
+{
+    struct transfer *t = &l->registry->transfer;
+    int err;
+
+    t->failing_since_ms = 0;
+    do {
+        const uint64_t now = now_ms();
+
+        if (now >= l->deadline_ms)
+            return tg_fail(l->msg, TG_UNREACHABLE,
+                           "the schema and its references took over %d seconds", LOOKUP_MS / 1000);
+        const struct transfer_request request = {
+            .method = "GET",
+            .url = url,
+            .headers = {"Accept: application/vnd.schemaregistry.v1+json, application/json"},
+            .limit_ms = (uint32_t)MIN(l->deadline_ms - now, REQUEST_MS)};
+
+        if ((err = transfer_start(t, &request, l->msg)) == 0)
+            err = transfer_wait(t, l->bytes_left + 1, l->msg);
+    } while (transfer_retry(t, err));
+    if (err == 0 && t->body.len > l->bytes_left)
+        return tg_fail(l->msg, TG_UNSUPPORTED, "it has more than %d bytes", AVRO_SCHEMA_BYTES_MAX);
+    l->bytes_left -= err == 0 ? t->body.len : 0;
+    return err;
+}
+
+/* ---- A schema and its references ---- */
+
+/* An empty buffer gets the registry's URL, and one slash. */
+static void begin_url(const struct lookup *l, struct buf *url)
+{
+    const char *base = l->registry->url;
+
+    buf_printf(url, "%s%s", base, base[strlen(base) - 1] == '/' ? "" : "/");
+}
+
+static int add_reference(struct lookup *l, const struct json_value *reference);
+
+/* Takes over `url`, and adds the schema there after its references. */
+static int add_schema(struct lookup *l, struct buf url, const char *missing_codes)
+{
+    const struct buf *body = &l->registry->transfer.body;
+    struct json_doc **doc = &l->responses[l->count];
+    const struct json_value *reference;
+    struct json_iter references;
+
+    TG_CHECK_MEMORY(buf_cstr(&url) != NULL);
+    l->urls[l->count++] = url;
+    int err = download(l, (const char *)url.data);
+    if (err != 0)
+        return err == TG_NOT_FOUND ? classify_not_found(l, missing_codes) : err;
+    if (json_doc_parse(body->data, body->len, NULL, doc, NULL) == TG_NOMEM)
+        return TG_NOMEM;
+    const struct json_value *response = *doc != NULL ? json_doc_root(*doc) : NULL;
+    const struct slice text = json_value_text(json_value_get(response, "schema"));
+    const struct slice type = json_value_text(json_value_get(response, "schemaType"));
+    if (text.len == 0)
+        return tg_fail(l->msg, TG_UNREACHABLE, "the response has no schema; check " REGISTRY_URL);
+    if (type.len > 0 && !slice_equal_str(type, "AVRO"))
+        return tg_fail(l->msg, TG_UNSUPPORTED, "it is not Avro, but %s",
+                       slice_equal_str(type, "PROTOBUF") ? "Protobuf"
+                       : slice_equal_str(type, "JSON")   ? "a JSON Schema"
+                                                         : "of another type");
+    json_iter_init(&references, json_value_get(response, "references"));
+    while (err == 0 && json_iter_element(&references, &reference))
+        err = add_reference(l, reference);
+    l->texts[l->text_count++] = text;
+    return err;
+}
+
+/* Each version of a subject is fetched once, which also ends a cycle. The compiler then finds a type
+ * that is not defined. A version that was deleted softly still belongs to the schemas that refer to it. */
+static int add_reference(struct lookup *l, const struct json_value *reference)
+{
+    const struct slice subject = json_value_text(json_value_get(reference, "subject"));
+    const struct slice version = json_value_text(json_value_get(reference, "version"));
+    struct buf url = BUF_INIT;
+    char digits[16];
+    uint64_t number = 0;
+
+    /* The version -1 means the latest, which need not be the one that wrote the message. */
+    ascii_copy(digits, sizeof digits, version);
+    if (subject.len == 0 || subject.len > SUBJECT_BYTES_MAX ||
+        !ascii_parse_uint(digits, 1, INT32_MAX, &number))
+        return tg_fail(l->msg, TG_UNSUPPORTED, "a reference lacks a subject or a fixed version");
+    begin_url(l, &url);
+    buf_append_str(&url, "subjects/");
+    percent_encode(subject, "", &url);
+    buf_printf(&url, "/versions/%d?deleted=true", (int)number);
+    bool is_known = false;
+    for (uint32_t i = 0; i < l->count; i++)
+        is_known |= slice_equal(buf_slice(&l->urls[i]), buf_slice(&url));
+    if (is_known || l->count > REFERENCES_MAX) {
+        buf_close(&url);
+        return is_known ? 0
+                        : tg_fail(l->msg, TG_UNSUPPORTED, "it has more than %d references",
+                                  REFERENCES_MAX);
+    }
+    const int err = add_schema(l, url, NO_SUCH_SUBJECT " " NO_SUCH_SCHEMA);
+
+    return err != TG_NOT_FOUND
+               ? err
+               : tg_fail(l->msg, TG_UNSUPPORTED,
+                         "the registry lacks version %d of a subject that it refers to",
+                         (int)number);
+}
+
+static int look_up(struct schema_registry *registry, int32_t id, struct avro_schema **schema,
+                   struct tg_errmsg *msg)
+{
+    struct lookup *l = tg_must_malloc(sizeof *l);
+    struct buf url = BUF_INIT;
+
+    *l = (struct lookup){.registry = registry,
+                         .deadline_ms = now_ms() + LOOKUP_MS,
+                         .bytes_left = RESPONSES_BYTES_MAX,
+                         .msg = msg};
+    begin_url(l, &url);
+    buf_printf(&url, "schemas/ids/%d", id);
+    int err = add_schema(l, url, NO_SUCH_SCHEMA);
+    buf_close(&registry->transfer.body); /* it is not charged between batches */
+    if (err == 0) {
+        err = avro_schema_compile(l->texts, l->text_count, registry->options.form, schema, msg);
+        err = err == TG_INVALID ? TG_UNSUPPORTED : err;
+    }
+    for (uint32_t i = 0; i < l->count; i++) {
+        buf_close(&l->urls[i]);
+        json_doc_close(l->responses[i]);
+    }
+    free(l);
+    return err == TG_NOMEM ? tg_fail(msg, err, "out of memory") : err;
+}
+
+/* ---- The cache ---- */
+
+static bool charge(struct schema_registry *registry)
+{
+    return memory_budget_resize(registry->options.memory, registry->options.user,
+                                &registry->charged, registry->schemas.bytes);
+}
+
+static bool is_unknown(const struct schema_registry *registry, int32_t id)
+{
+    for (uint32_t i = 0; i < registry->unknown_count; i++)
+        if (registry->unknown[i] == id)
+            return true;
+    return false;
+}
+
+static int fetch(struct schema_registry *registry, int32_t id, struct tg_errmsg *msg)
+{
+    struct avro_schema *schema = NULL;
+    struct tg_errmsg reason = {0};
+    const uint64_t now = now_ms();
+
+    if (now < registry->next_lookup_ms)
+        nanosleep(&(struct timespec){.tv_nsec = (long)(registry->next_lookup_ms - now) * 1000000L},
+                  NULL);
+    registry->lookups++;
+    const int err = look_up(registry, id, &schema, &reason);
+    if (err != 0)
+        registry->next_lookup_ms = now_ms() + FUTILE_PAUSE_MS;
+    if (err == TG_NOT_FOUND) {
+        if (registry->unknown_count < SCHEMA_REGISTRY_UNKNOWN_MAX)
+            registry->unknown[registry->unknown_count++] = id;
+        return 0;
+    }
+    if (err != 0 && err != TG_UNSUPPORTED)
+        return tg_fail_with(msg, err, &reason);
+    registry->has_unusable |= schema == NULL;
+    avro_schemas_add(&registry->schemas, id, schema, reason.text);
+    return charge(registry) ? 0
+                            : memory_budget_fail(registry->options.memory,
+                                                 registry->schemas.bytes - registry->charged, msg);
+}
+
+int schema_registry_prepare(struct schema_registry *registry, struct slice message,
+                            struct tg_errmsg *msg)
+{
+    int32_t id = 0;
+
+    if (!avro_message_id(message, &id) || avro_schemas_has(&registry->schemas, id) ||
+        is_unknown(registry, id))
+        return 0;
+    const int err = fetch(registry, id, msg);
+
+    return err == 0 ? 0
+                    : tg_wrap(msg, err, "could not get schema %d from the registry %.128s", id,
+                              registry->url);
+}
+
+static void clear(struct schema_registry *registry)
+{
+    avro_schemas_clear(&registry->schemas);
+    registry->has_unusable = false;
+    (void)charge(registry);
+}
+
+void schema_registry_begin(struct schema_registry *registry, const atomic_bool *stop)
+{
+    registry->transfer.options.stop = stop;
+    schema_registry_forget_unknown(registry);
+    /* A schema can become usable, such as when its missing reference is imported. */
+    if (registry->has_unusable || registry->schemas.bytes >= SCHEMA_REGISTRY_CACHE_BYTES)
+        clear(registry);
+}
+
+struct schema_registry *schema_registry_open(const struct properties *source,
+                                             const struct schema_registry_options *options)
+{
+    struct schema_registry *registry = tg_must_calloc(1, sizeof *registry);
+    struct object_options *http = &registry->transfer.options;
+    const char *login = properties_get(source, REGISTRY_LOGIN);
+    const char *ca_pem = properties_get(source, REGISTRY_CA);
+
+    registry->url = tg_must_strdup(properties_get(source, REGISTRY_URL));
+    registry->ca_pem = ca_pem != NULL ? tg_must_strdup(ca_pem) : NULL;
+    registry->options = *options;
+    http->hosts = options->hosts;
+    http->retry_ms = RETRY_MS;
+    http->settings.ca_pem = registry->ca_pem;
+    if (login != NULL) {
+        buf_append_str(&registry->authorization, "Basic ");
+        base64_encode(slice_str(login), &registry->authorization);
+        http->settings.authorization = buf_cstr(&registry->authorization);
+        TG_CHECK_MEMORY(http->settings.authorization != NULL);
+    }
+    return registry;
+}
+
+void schema_registry_close(struct schema_registry *registry)
+{
+    if (registry == NULL)
+        return;
+    clear(registry);
+    transfer_close(&registry->transfer);
+    buf_close(&registry->authorization);
+    free(registry->url);
+    free(registry->ca_pem);
+    free(registry);
+}

@@ -1,0 +1,370 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Routine Load of Avro from a mock broker, with a registry that can misbehave. tests/sources/test_avro.py
+has Confluent's serializer, and a registry that we did not write."""
+
+import contextlib
+import http.server
+import json
+import struct
+import threading
+
+import pytest
+
+import kafka_mock
+import tide
+from routine_load import Job
+
+URL = "confluent.schema.registry.url"
+LOGIN = "confluent.schema.registry.basic.auth.user.info"
+PASSWORD = "horse/b@ttery"
+REJECTED = "job VARCHAR(128), kafka_partition INT, kafka_offset BIGINT, reason STRING, message BLOB"
+
+
+class StubRegistry(http.server.ThreadingHTTPServer):
+    """`responses` has a JSON body for each path. `fault`, a status and headers, overrides them all."""
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), StubHandler)
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.responses, self.requests, self.fault = {}, [], None
+        threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
+
+    def close(self):
+        self.shutdown()
+        self.server_close()
+
+    def add(self, where, schema, *subjects, **members):
+        """`where` is an id or a subject. All subjects have only version 1."""
+        path = (
+            f"/subjects/{where}/versions/1" if isinstance(where, str) else f"/schemas/ids/{where}"
+        )
+        references = [{"name": name, "subject": name, "version": 1} for name in subjects]
+        self.responses[path] = {"schema": json.dumps(schema), "references": references, **members}
+
+    def count(self, id):
+        return sum(path == f"/schemas/ids/{id}" for path, _ in self.requests)
+
+
+class StubHandler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        path = self.path.split("?")[0]
+        self.server.requests.append((path, self.headers["Authorization"]))
+        missing = {"error_code": 40401 if "subjects" in path else 40403}
+        body = self.server.responses.get(path, missing)
+        status, headers = 404 if body is missing else 200, {}
+        if fault := self.server.fault:
+            (status, headers), body = fault, {"error_code": fault[0]}
+        self.send_response(status)
+        for name, value in headers.items():
+            self.send_header(name, value)
+        self.end_headers()
+        with contextlib.suppress(ConnectionError):
+            self.wfile.write(json.dumps(body).encode())
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def broker(runs_kafka_client):
+    with contextlib.closing(kafka_mock.Broker()) as mock:
+        mock.create_topic("t")
+        yield mock
+
+
+@pytest.fixture
+def stub():
+    with contextlib.closing(StubRegistry()) as server:
+        server.add(1, record("Row", k="int", v="string"))
+        yield server
+
+
+def record(name, **fields):
+    listed = [{"name": field, "type": type} for field, type in fields.items()]
+    return {"type": "record", "name": name, "fields": listed}
+
+
+def logical(type, name, **attributes):
+    return {"type": type, "logicalType": name, **attributes}
+
+
+def encode(value):
+    if isinstance(value, int):
+        bits, out = (value << 1) ^ (value >> 63), b""
+        while bits >= 128:
+            bits, out = bits >> 7, out + bytes([bits & 127 | 128])
+        return out + bytes([bits])
+    if isinstance(value, float):
+        return struct.pack("<d", value)
+    data = value.encode() if isinstance(value, str) else value
+    return encode(len(data)) + data
+
+
+def message(id, *values):
+    """The values include the indexes of unions and the counts of arrays."""
+    return struct.pack(">bI", 0, id) + b"".join(map(encode, values))
+
+
+def start(c, broker, stub, columns="k INT NOT NULL, v STRING", clauses="", source=None, **props):
+    c.sql("CREATE DATABASE IF NOT EXISTS d")
+    if columns:
+        c.create_table("t", columns)
+    c.create_table("bad", REJECTED)
+    source = {URL: stub.url, **(source or {})}
+    return Job(c, broker.address, "t", clauses, source, format="avro", **props)
+
+
+def rows(c, query, count):
+    """Waits until the query returns that many rows."""
+    tide.wait_until(f"{query} has {count} rows", lambda: len(c.sql(query)["data"]) >= count)
+    return c.sql(query)["data"]
+
+
+def test_bad_messages_are_stored_as_sent(cluster, broker, stub):
+    c = cluster(1, 1)
+    stub.add(2, record("Row", v="Text", k="long"), "text", "text")
+    stub.add("text", {"type": "enum", "name": "Text", "symbols": ["b"]})
+    stub.add(3, "syntax", schemaType="PROTOBUF")
+    stub.add(4, record("A", b="B"), "b")
+    stub.add("b", record("B", c="C"), "c")
+    stub.add("c", record("C", b="B"), "b")
+    stub.add(5, "Gone", "gone")
+    stub.add(6, "int", *(f"s{n}" for n in range(101)))
+    for n in range(101):
+        stub.add(f"s{n}", "int")
+    stub.add(7, {"type": "int", "doc": "x" * 5_000_000})
+    stub.add(8, {"type": "array", "items": "null"})
+    bad = {
+        b'{"k": 9}': "does not begin with a zero byte",
+        b"\xef\xbb\xbf": "does not begin with a zero byte",
+        message(2**31, 1): "does not begin with a zero byte",
+        message(1, 9): 'schema 1: the data end too early, in the field "v"',
+        message(1, 9, "x", 0): "bytes remain",
+        message(2, 0, 2**40): "column(k) value is incorrect",
+        message(3): "not Avro, but Protobuf",
+        message(4): "`B` is not defined",
+        message(5): "the registry lacks version 1",
+        message(6): "more than 100 references",
+        message(7): "more than 2097152 bytes",
+        message(8, 2**60, 0): "too long",
+        message(99, 1): "has no schema 99",
+    }
+    values = [message(1, 1, "a"), *bad, message(2, 0, 2), message(1, 3, "é\n")]
+    broker.produce("t", values, key=message(77))
+    job = start(c, broker, stub, rejected_table="bad", strict_mode="true")
+    assert job.wait_loaded(3)["Statistic"]["errorRows"] == len(bad)
+    assert rows(c, "SELECT v FROM d.t ORDER BY k", 3) == [["a"], ["b"], ["é\n"]]
+    stored = rows(c, "SELECT kafka_offset, reason, hex(message) FROM d.bad ORDER BY 1", len(bad))
+    for offset, reason, text in stored:
+        assert bytes.fromhex(text) == values[int(offset)]
+        assert bad[values[int(offset)]] in reason
+    assert (stub.count(1), stub.count(77)) == (1, 0)
+
+
+def test_values_reach_their_columns(cluster, broker, stub):
+    c = cluster(1, 1)
+    instant, local = logical("long", "timestamp-micros"), logical("long", "local-timestamp-nanos")
+    price = logical("bytes", "decimal", precision=9, scale=3)
+    stub.add(1, record("Row", k="int", at=instant, local=local, price=price, b="bytes", r="double"))
+    columns = "k INT, `at` DATETIME(6), `local` DATETIME(6), price DECIMAL(9,2), b BLOB, r DOUBLE"
+    c.sql("CREATE DATABASE d")
+    c.sql(f"CREATE TABLE d.t ({columns}) DUPLICATE KEY (k) PROPERTIES ('exact' = 'true')")
+    broker.produce(
+        "t",
+        [
+            message(1, 1, 1, 1000, b"\xf6", b"\0\xff", float("-inf")),
+            message(1, 2, 0, 1, b"\0", b"", 0.0),
+            message(1, 3, 0, 0, b"\1", b"", 0.0),
+            message(1, 4, 2**62, 0, b"\0", b"", 0.0),
+            message(1, 5, 0, 0, b"\0", b"", 0.1 + 0.2),
+        ],
+    )
+    start(c, broker, stub, None, rejected_table="bad", timezone="Asia/Tokyo").wait_keys([1, 5])
+    first, last = c.scan("t")
+    assert first[1:3] == ["1970-01-01 09:00:00.000001", "1970-01-01 00:00:00.000001"]
+    assert (*first[3:], last[5]) == ("-0.01", "0x00FF", "-inf", "0.30000000000000004")
+    reasons = rows(c, "SELECT reason FROM d.bad ORDER BY kafka_offset", 3)
+    assert [text.split()[0] for (text,) in reasons] == [
+        f"column({n})" for n in ("local", "price", "at")
+    ]
+
+
+@pytest.mark.long
+def test_a_registry_that_is_down_is_lag(cluster, broker, stub):
+    c = cluster(1, 1)
+    broker.produce("t", [message(1, 1, "a")])
+    stub.fault = (404, {})
+    job = start(c, broker, stub, rejected_table="bad")
+    for status in (404, 200, 429):
+        stub.fault = (status, {})
+        text = "has no schema" if status == 200 else f"HTTP {status}"
+        job.wait(text, lambda row: text in row["OtherMsg"])  # noqa: B023
+    stub.fault = None
+    assert job.wait_keys([1])["Statistic"]["errorRows"] == 0
+
+
+def test_an_id_is_unknown_only_until_it_is_registered(cluster, broker, stub):
+    """All messages are in one batch."""
+    c = cluster(1, 1)
+    broker.produce("t", [message(2, 1, "a")] * 200 + [message(3)])
+    job = start(c, broker, stub, rejected_table="bad", max_batch_interval=600, max_batch_rows=202)
+    tide.wait_until("the last id is looked up", lambda: stub.count(3))
+    assert stub.count(2) <= 10
+    stub.add(2, record("Row", k="int", v="string"))
+    broker.produce("t", [message(2, 2, "b")])
+    job.wait("the batch commits", lambda row: row["Statistic"]["totalRows"] == 202)
+    tide.wait_until("the last message is loaded", lambda: ["2", "b"] in c.scan("t"))
+
+
+def test_random_ids_do_not_prolong_a_batch(cluster, broker, stub):
+    c = cluster(1, 1)
+    broker.produce("t", [message(id) for id in range(1000, 3000)])
+    job = start(c, broker, stub, rejected_table="bad")
+    row = job.wait("a batch commits", lambda row: row["Statistic"]["errorRows"])
+    assert row["Statistic"]["errorRows"] < 250
+
+
+def test_logins_are_hidden_and_stay_with_their_address(cluster, broker, stub):
+    c = cluster(1, 1)
+    login = tide.basic_auth("ann", PASSWORD)
+    broker.produce("t", [message(1, 1, "a")])
+    stub.fault = (401, {})
+    job = start(c, broker, stub, source={URL: stub.url.replace("//", f"//ann:{PASSWORD}@")})
+    shown = job.wait_paused(f"schema 1 from the registry {stub.url}: HTTP 401")
+    assert stub.url in shown["DataSourceProperties"]
+    assert stub.requests[-1] == ("/schemas/ids/1", login)
+    job.resume_with({URL: f"{stub.url}/other"})
+    job.wait_paused("HTTP 401")
+    assert stub.requests[-1] == ("/other/schemas/ids/1", None)
+    stub.fault = None
+    job.resume_with({URL: f"{stub.url}/", LOGIN: f"ann:{PASSWORD}"})
+    seen = [shown, job.wait_keys([1]), c.status("/api/_audit?limit=1000")]
+    assert stub.requests[-1] == ("/schemas/ids/1", login)
+    job.control("PAUSE")
+    for url in (
+        f"ftp://ann:{PASSWORD}@h",
+        f"ann:{PASSWORD}@h",
+        f"http://{PASSWORD}@h",
+        "http://a,b",
+    ):
+        change = f"ALTER ROUTINE LOAD FOR d.t FROM KAFKA ('{URL}' = '{url}')"
+        seen.append(c.sql(change, fails=True))
+    seen += [node.log() for node in c.nodes()]
+    assert "horse" not in str(seen) and "ttery" not in str(seen)
+
+
+def test_hosts_are_restricted_also_after_a_redirect(cluster, broker, stub):
+    c = cluster(1, 1, participant=["job_denied_hosts=127.0.0.2"])
+    denied = stub.url.replace("127.0.0.1", "127.0.0.2")
+    broker.produce("t", [message(1, 1, "a")])
+    job = start(c, broker, stub, source={URL: denied})
+    job.wait_paused("may not connect to 127.0.0.2")
+    stub.fault = (307, {"Location": f"{denied}/schemas/ids/1"})
+    job.resume_with({URL: stub.url})
+    job.wait_paused("may not connect to 127.0.0.2")
+    assert stub.count(1) == 1
+
+
+def test_only_routine_load_takes_avro(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    assert "unknown data format" in c.load("t", "1", {"format": "avro"})["Message"]
+    create = (
+        "CREATE ROUTINE LOAD d.t ON t PROPERTIES ('format' = '%s') "
+        "FROM KAFKA ('kafka_broker_list' = 'h:1', 'kafka_topic' = 't'%s)"
+    )
+    for format, source, error in (
+        ("avro", "", "needs a schema registry"),
+        ("json", f", '{URL}' = 'http://h'", "only for the format avro"),
+        ("avro", f", '{URL}' = 'http://a:b@h', '{LOGIN}' = 'a:b'", "give only one"),
+        ("avro", f", '{URL}' = 'http://h', 'property.basic.auth.user.info' = 'a:b'", LOGIN),
+    ):
+        assert error in str(c.sql(create % (format, source), fails=True))
+
+
+@pytest.mark.parametrize("evolves", [False, True])
+def test_change_events(cluster, broker, stub, evolves):
+    """The schemas have the form that AvroConverter gives those of Debezium."""
+
+    def named(type, name):
+        return ["null", {"type": type, "connect.version": 1, "connect.name": name}]
+
+    def event(op, *row):
+        images = (1, *row, 0) if op == "d" else (0, 1, *row)
+        broker.produce("t", [message(1, *images, "postgresql", op)], key=message(2, row[0]))
+
+    c = cluster(1, 1)
+    total = logical("bytes", "decimal", scale=2, precision=64) | {
+        "connect.parameters": {"scale": "2"},
+        "connect.name": "org.apache.kafka.connect.data.Decimal",
+    }
+    placed = named("long", "io.debezium.time.MicroTimestamp")
+    value = record("Value", id="long", total=total, placed=placed, photo=["null", "bytes"])
+    source = record("Source", connector="string")
+    images = {"before": ["null", value], "after": ["null", "Value"]}
+    stub.add(1, record("app.orders.Envelope", **images, source=source, op="string"))
+    stub.add(2, record("app.orders.Key", id="long"))
+    c.sql("CREATE DATABASE d")
+    others = "" if evolves else ", total DECIMAL(9,2), placed DATETIME(6), photo BLOB"
+    c.sql(
+        f"CREATE TABLE d.t (id BIGINT PRIMARY KEY{others}) "
+        "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')"
+    )
+    for id in (1, 2, 3):
+        event("c", id, b"\x04\xd2", 1, 1, 1, b"\xff")
+    event("u", 1, b"\xff", 1, 2, 1, b"__debezium_unavailable_value")
+    event("d", 2, b"\0", 0, 0)
+    broker.produce("t", [None], key=message(2, 3))
+    broker.produce("t", [message(1, 0, 1, 4, b"\0", 0, 0, "postgresql", "c")], key=message(9, 4))
+    job = start(
+        c,
+        broker,
+        stub,
+        None,
+        envelope="debezium",
+        evolve=str(evolves),
+        rejected_table="bad",
+    )
+    job.wait_paused("offset 6: could not decode the Avro key: the schema registry has no schema 9")
+    assert c.scan("t") == [["1", "-0.01", "1970-01-01 00:00:00.000002", "0xFF"]]
+
+
+@pytest.mark.parametrize("type", ["STRING", "BLOB"])
+def test_a_key_is_decoded_unless_it_is_loaded_as_bytes(cluster, broker, stub, type):
+    c = cluster(1, 1)
+    stub.add(2, ["null", "string"])
+    keys = [message(2, 1, "\\N"), message(2, 0), message(9)]
+    for k, key in enumerate(keys):
+        broker.produce("t", [message(1, k, "a")], key=key)
+    columns, clauses = f"k INT, v STRING, id {type}", "INCLUDE METADATA (KEY AS id)"
+    expected = keys if type == "BLOB" else [b"\\N", None]
+    start(c, broker, stub, columns, clauses, rejected_table="bad").wait_keys(range(len(expected)))
+    stored = c.sql("SELECT hex(id) FROM d.t ORDER BY k")["data"]
+    assert [text and bytes.fromhex(text) for (text,) in stored] == expected
+
+
+def test_schemas_add_and_widen_columns(cluster, broker, stub):
+    c = cluster(1, 1)
+    added = {
+        "paid": logical("long", "timestamp-millis"),
+        "day": ["null", logical("int", "date")],
+        "price": logical("bytes", "decimal", precision=9, scale=2),
+        "tags": {"type": "array", "items": record("Tag", b="bytes")},
+    }
+    stub.add(2, record("Row", k="int", n="int"))
+    stub.add(3, record("Row", k="int", n="long"))
+    stub.add(4, record("Row", k="int", **added))
+    values = [message(2, 1, 1), message(2, 2, 2), message(3, 3, 2**40)]
+    broker.produce("t", [*values, message(4, 4, 1, 1, 1, b"\1", 1, b"a", 0)])
+    job = start(c, broker, stub, "k INT NOT NULL, n INT", evolve="true", timezone="UTC")
+    assert job.wait_keys([1, 2, 3, 4])["Statistic"]["changedValues"] == 0
+    definition = c.sql("SHOW CREATE TABLE d.t")["data"][0][1].lower()
+    for column in ("`n` bigint", "`paid` timestamp(6)", "`day` date", "`price` decimal(9,2)"):
+        assert column in definition
+    assert c.sql(
+        "SELECT n, unix_timestamp(paid), day, price, tags FROM d.t WHERE k > 2 ORDER BY k"
+    )["data"] == [
+        [2**40, None, None, None, None],
+        [None, 0.001, "1970-01-02", 0.01, '[{"b":"0x61"}]'],
+    ]
