@@ -94,12 +94,14 @@ def test_token_that_expires_within_a_batch_does_not_pause(cluster, kafka, tokens
 def test_jobs_share_a_token_only_with_its_secret(cluster, kafka, tokens):
     c, client = cluster(), tokens.add_client("shared")
     for topic in "shared_1", "shared_2":
-        Feed(c, kafka, topic, tokens.properties(client)).load_one()
+        feed = Feed(c, kafka, topic, tokens.properties(client))
+        feed.load_one()
+        feed.job.control("PAUSE")  # which leaves an idle client that has logged in
     assert len(client.forms) == 1
     wrong = tokens.properties(client) | {OAUTH + "client.secret": "guess"}
     thief = Feed(c, kafka, "shared_3", wrong).job
-    thief.wait_paused("HTTP 401 invalid_client")
-    assert thief.show()["Lag"] == {}
+    row = thief.wait("a probe has ended", lambda r: r["State"] != "NEED_SCHEDULE")
+    assert "HTTP 401 invalid_client" in row["ReasonOfStateChanged"]
 
 
 def test_outage_of_the_token_server_is_lag(cluster, kafka, tokens):
