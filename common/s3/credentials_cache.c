@@ -99,6 +99,8 @@ static int fetch(const struct object_options *options, const struct oauth_client
 
     if (oauth != NULL) {
         err = oauth_fetch_token(options, oauth, issued, msg);
+        if (err == TG_NOT_FOUND) /* a proxy responds like that while the token server is down */
+            err = TG_UNREACHABLE;
         return err == 0 ? 0 : tg_wrap(msg, err, "could not get a token from %.200s", oauth->url);
     }
     if (options->settings.role_arn == NULL)

@@ -16,7 +16,8 @@ void credentials_cache_close(struct credentials_source *source);
 
 /* Copies from the cache options->keys the token of `oauth`, or if that is NULL, the keys for
  * options->settings. The caller must check the scope of the node's identity itself. Otherwise like
- * credentials_source.get, with the further errors of oauth.h. */
+ * credentials_source.get, with the further errors of oauth.h, of which TG_NOT_FOUND becomes
+ * TG_UNREACHABLE. */
 int credentials_cache_get(const struct object_options *options, const struct oauth_client *oauth,
                           bool was_rejected, struct issued_credentials *issued,
                           struct tg_errmsg *msg);

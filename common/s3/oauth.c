@@ -62,10 +62,10 @@ static int send_request(struct transfer *t, const struct oauth_client *client,
         err = transfer_wait(t, RESPONSE_BYTES_MAX + 1, msg);
     buf_close(&form);
     buf_close(&header);
-    if (err == TG_NOT_FOUND || err == TG_CONFLICT)
-        return tg_wrap(msg, TG_INVALID, "wrong address");
+    if (err == TG_NOT_FOUND || err == TG_CONFLICT || t->status / 100 == 3)
+        return tg_wrap(msg, TG_NOT_FOUND, "no token server responds at that address");
     if (err == 0 && t->body.len > RESPONSE_BYTES_MAX)
-        return tg_fail(msg, TG_INVALID, "its response exceeds %d bytes; check the address",
+        return tg_fail(msg, TG_NOT_FOUND, "its response exceeds %d bytes; check the address",
                        RESPONSE_BYTES_MAX);
     return err;
 }
@@ -89,7 +89,7 @@ static int read_response(const struct json_value *response, uint64_t asked_ms,
     uint64_t seconds = 0;
 
     if (!is_token(token))
-        return tg_fail(msg, TG_INVALID,
+        return tg_fail(msg, TG_NOT_FOUND,
                        "its response has no valid token of at most %d bytes; check the address",
                        OAUTH_TOKEN_BYTES_MAX);
     ascii_copy(lifetime, sizeof lifetime, json_value_text(json_value_get(response, "expires_in")));

@@ -22,7 +22,8 @@ struct oauth_client {
  * issued->keys to the token with a NUL, and issued->expires_ms if the server gives a lifetime.
  *
  * Errors: TG_UNREACHABLE if a retry may help, TG_DENIED if the server refuses the client,
- * TG_REFUSED by the host policy, TG_INVALID, TG_CANCELED and TG_NOMEM. Messages hold no secret. */
+ * TG_NOT_FOUND if the response is not that of a token server, TG_REFUSED by the host policy,
+ * TG_INVALID, TG_CANCELED and TG_NOMEM. Messages hold no secret. */
 int oauth_fetch_token(const struct object_options *options, const struct oauth_client *client,
                       struct issued_credentials *issued, struct tg_errmsg *msg);
 

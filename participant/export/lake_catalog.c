@@ -160,7 +160,8 @@ static int log_in(struct lake_catalog *c, struct tg_errmsg *msg)
         err = set_token(c, slice_str((const char *)token.keys.data), msg);
     buf_close(&url);
     buf_close(&token.keys);
-    return err == 0 ? 0 : tg_wrap(msg, err, "could not log in");
+    /* The caller would take TG_NOT_FOUND for an absent table. */
+    return err == 0 ? 0 : tg_wrap(msg, err == TG_NOT_FOUND ? TG_INVALID : err, "could not log in");
 }
 
 /* A token may expire during a long round. */

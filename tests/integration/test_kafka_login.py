@@ -41,6 +41,8 @@ def test_token_server_that_is_down_or_refuses(cluster):
         job = start(c, NO_BROKER, "t", source=oauth(f"{server.url}/token"))
         outage = f"could not get a token from {server.url}/token: HTTP 503"
         shown = [job.wait("the outage is shown", lambda row: outage in row["OtherMsg"])]
+        server.hook = lambda request: request.respond(404)  # from a proxy
+        job.wait("that is an outage too", lambda row: "HTTP 404" in row["OtherMsg"])
 
         refusal = json.dumps({"error": "invalid_client", "error_description": SECRET})
         server.hook = lambda request: request.respond(400, refusal.encode())

@@ -414,14 +414,15 @@ static void a_token_server_may_be_hostile(void **state)
                  {TOKEN("a", "0"), "a 1800"},
                  {TOKEN("a", "1e999"), "a 1800"},
                  {TOKEN("a", "null"), "a 1800"},
-                 {TOKEN("", "60"), "INVALID"},
-                 {TOKEN("a\\u0001b=c", "60"), "INVALID"},
-                 {long_token, "INVALID"},
-                 {long_response, "INVALID"},
-                 {OK("<html>"), "INVALID"},
-                 {OK(""), "INVALID"},
-                 {RESPONSE(307, "Location: /\r\n", ""), "INVALID"},
-                 {RESPONSE(404, "", ""), "INVALID"},
+                 {TOKEN("", "60"), "UNREACHABLE"},
+                 {TOKEN("a\\u0001b=c", "60"), "UNREACHABLE"},
+                 {long_token, "UNREACHABLE"},
+                 {long_response, "UNREACHABLE"},
+                 {OK("<html>"), "UNREACHABLE"},
+                 {OK(""), "UNREACHABLE"},
+                 {RESPONSE(307, "Location: /\r\n", ""), "UNREACHABLE"},
+                 {RESPONSE(404, "", ""), "UNREACHABLE"},
+                 {RESPONSE(400, "", ""), "INVALID"},
                  {RESPONSE(429, "", ""), "UNREACHABLE"}};
     const char *responses[sizeof cases / sizeof cases[0] + 1] = {NULL};
 
