@@ -529,14 +529,18 @@ static int split_messages(struct json_parser *p)
 
 /* ---- by Avro message ---- */
 
+bool json_parser_decodes_keys(const struct row_mapping *mapping, const struct load_options *options)
+{
+    return options->avro != NULL && (options->is_debezium || extra_fields_has_text_key(mapping));
+}
+
 /* Sets p->key to the key's JSON, or to the key itself if that is not Avro or is loaded as bytes. Fails like
  * avro_message_decode, but never with TG_SYNTAX: the value is a row, which must not be skipped as noise. */
 static int decode_key(struct json_parser *p, struct slice key, struct tg_errmsg *reason)
 {
     p->key = key;
     p->key_schema = NULL;
-    if (!avro_message_id(key, &(int32_t){0}) ||
-        !(p->options->is_debezium || extra_fields_has_text_key(p->mapping)))
+    if (!avro_message_id(key, &(int32_t){0}) || !json_parser_decodes_keys(p->mapping, p->options))
         return 0;
     buf_clear(&p->decoded_key);
     const int err =

@@ -36,6 +36,8 @@ struct load_source {
     /* If set, it is called instead of `read`. It fills in a zeroed *file, which is valid until the next
      * call and has no body after the last file. After an error, only the name is set. */
     int (*next_file)(struct load_source *source, struct load_file *file, struct tg_errmsg *msg);
+    /* Set by the load before it reads: it does not decode the keys of Avro frames. */
+    bool keeps_keys_raw;
     uint64_t received; /* body bytes so far, before decompression */
     void *ctx;
 };

@@ -195,7 +195,7 @@ def test_a_registry_that_is_down_is_lag(cluster, broker, stub):
     broker.produce("t", [message(1, 1, "a")])
     stub.fault = (404, {})
     job = start(c, broker, stub, rejected_table="bad")
-    for status in (404, 200, 429):
+    for status in (404, 200, 400, 429):
         stub.fault = (status, {})
         text = "has no schema" if status == 200 else f"HTTP {status}"
         job.wait(text, lambda row: text in row["OtherMsg"])  # noqa: B023
@@ -342,6 +342,16 @@ def test_a_key_is_decoded_unless_it_is_loaded_as_bytes(cluster, broker, stub, ty
     start(c, broker, stub, columns, clauses, rejected_table="bad").wait_keys(range(len(expected)))
     stored = c.sql("SELECT hex(id) FROM d.t ORDER BY k")["data"]
     assert [text and bytes.fromhex(text) for (text,) in stored] == expected
+
+
+def test_keys_that_are_loaded_as_bytes_are_not_looked_up(cluster, broker, stub):
+    """These are keys of Kafka's LongSerializer. Each looks like a message with another id."""
+    c = cluster(1, 1)
+    for k in range(20):
+        broker.produce("t", [message(1, k, "a")], key=struct.pack(">q", (100 + k) << 24))
+    job = start(c, broker, stub, "k INT, v STRING, id BLOB", "INCLUDE METADATA (KEY AS id)")
+    job.wait_keys(range(20))
+    assert sum(stub.count(100 + k) for k in range(20)) < 10  # the first of a batch may be
 
 
 def test_schemas_add_and_widen_columns(cluster, broker, stub):

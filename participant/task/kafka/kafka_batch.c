@@ -546,7 +546,7 @@ static int prepare_schemas(struct batch *b, struct tg_errmsg *msg)
 {
     struct schema_registry *registry = b->fetch.client->registry;
     const uint64_t lookups = registry->lookups;
-    int err = schema_registry_prepare(registry, b->key, msg);
+    int err = b->source.keeps_keys_raw ? 0 : schema_registry_prepare(registry, b->key, msg);
 
     if (err == 0)
         err = schema_registry_prepare(registry, b->text, msg);

@@ -95,6 +95,8 @@ static int download(struct lookup *l, const char *url)
 
         if ((err = transfer_start(t, &request, l->msg)) == 0)
             err = transfer_wait(t, l->bytes_left + 1, l->msg);
+        else if (t->status != 0 && (err == TG_INVALID || err == TG_CONFLICT))
+            err = TG_UNREACHABLE; /* another server has responded, such as a proxy */
     } while (transfer_retry(t, err));
     if (err == 0 && t->body.len > l->bytes_left)
         return tg_fail(l->msg, TG_UNSUPPORTED, "it has more than %d bytes", AVRO_SCHEMA_BYTES_MAX);
