@@ -104,7 +104,7 @@ RECORD_DECLARE(export_name, EXPORT_NAME_FIELDS);
     F(ADDED(BOOL), fills_sequence)            /* with job_cursor.sequence */                      \
     F(ADDED(BOOL), merges)                    /* it reads all partitions, by timestamp */         \
     /* Routine Load: if not 0, the task repeats a batch of at most this many messages. */         \
-    F(ADDED(UINT(uint64_t)), repeated)
+    F(ADDED(UINT(uint64_t)), repeated_messages)
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {
@@ -128,8 +128,8 @@ enum task_outcome {
     F(ADDED(UINT(uint64_t)), due_in_ms)         /* until a snapshot expires; 0 for never */ \
     F(ADDED(BUF(JOB_URL_BYTES_MAX)), metadata_url)                                          \
     F(ADDED(BUF(TASK_METADATA_BYTES_MAX)), metadata)                                        \
-    F(ADDED(BOOL),                                                                          \
-      may_retry) /* after TASK_FAILED: the cause may pass, so the job need not pause */     \
+    /* TASK_FAILED: the cause may pass, so the job need not pause. */                       \
+    F(ADDED(BOOL), may_retry)                                                               \
     /* TASK_EVOLVE: the change, and the id of the schema for which it was found. */         \
     F(ADDED(RECORD(schema_change)), change)                                                 \
     F(ADDED(UINT(uint32_t)), schema)

@@ -32,8 +32,9 @@ static const struct setting {
     const char *choices; /* NULL for any text */
     bool exact_case;
     bool is_long;
-    bool withheld;               /* from librdkafka */
-    enum kafka_login_kind login; /* the only one that takes it; such a property is withheld too */
+    bool withheld; /* from librdkafka */
+    /* If set, only this kind of login takes the property, which is then withheld too. */
+    enum kafka_login_kind login;
 } SETTINGS[] = {
     {.name = "kafka_broker_list", .is_long = true, .withheld = true},
     {.name = "kafka_topic", .withheld = true},

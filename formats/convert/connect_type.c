@@ -10,7 +10,7 @@ enum { SCHEMA_MEMBERS_MAX = 32 }; /* bounds each lookup */
 #define DEBEZIUM "io.debezium."
 
 /* These take precedence over the type in which they are encoded. A DATETIME has no nanoseconds. */
-static const struct named_type {
+static const struct type_mapping {
     const char *name;
     struct column_type type;
     bool is_instant;
@@ -29,7 +29,7 @@ static const struct named_type {
                      {DEBEZIUM "data.Json", {.kind = TYPE_JSON}, false},
                      {DEBEZIUM "data.VariableScaleDecimal", {.kind = TYPE_STRING}, false}};
 
-static const struct named_type PLAIN_TYPES[] = {
+static const struct type_mapping PLAIN_TYPES[] = {
     {"string", {.kind = TYPE_STRING}, false},
     {"int64", {.kind = TYPE_BIGINT}, false},
     {"int32", {.kind = TYPE_INT}, false},
@@ -115,20 +115,20 @@ static struct column_type decimal_type(const struct json_value *parameters)
 }
 
 /* Ignores the children of a nested type. */
-static struct named_type find_type(const struct json_value *schema)
+static struct type_mapping find_type(const struct json_value *schema)
 {
     const struct slice name = json_value_text(member(schema, "name"));
     const struct slice type = json_value_text(member(schema, "type"));
 
     if (slice_equal_str(name, CONNECT "Decimal"))
-        return (struct named_type){.type = decimal_type(member(schema, "parameters"))};
+        return (struct type_mapping){.type = decimal_type(member(schema, "parameters"))};
     for (size_t i = 0; name.len > 0 && i < sizeof LOGICAL_TYPES / sizeof LOGICAL_TYPES[0]; i++)
         if (slice_equal_str(name, LOGICAL_TYPES[i].name))
             return LOGICAL_TYPES[i];
     for (size_t i = 0; i < sizeof PLAIN_TYPES / sizeof PLAIN_TYPES[0]; i++)
         if (slice_equal_str(type, PLAIN_TYPES[i].name))
             return PLAIN_TYPES[i];
-    return (struct named_type){.type.kind = TYPE_VARIANT}; /* which stands for any value */
+    return (struct type_mapping){.type.kind = TYPE_VARIANT}; /* which stands for any value */
 }
 
 static bool add_children(const struct json_value *schema, struct type_node *parent,
@@ -140,7 +140,7 @@ static bool add_child(const struct json_value *schema, struct slice name, struct
                       const struct type_node *end, unsigned depth)
 {
     struct type_node *child = parent + parent->size;
-    const struct named_type found = find_type(schema);
+    const struct type_mapping found = find_type(schema);
 
     if (child == end || depth > TYPE_DEPTH_MAX || name.len >= NAME_BYTES)
         return false;
@@ -177,7 +177,7 @@ static bool add_children(const struct json_value *schema, struct type_node *pare
 
 void connect_type_of(const struct json_value *schema, bool parses_json, struct connect_type *type)
 {
-    const struct named_type found = find_type(schema);
+    const struct type_mapping found = find_type(schema);
     struct type_node *root = type->tree;
 
     *root = (struct type_node){.type = found.type, .size = 1};

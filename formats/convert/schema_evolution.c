@@ -116,8 +116,7 @@ const char *schema_evolution_refuse_name(const struct schema_evolution *e, struc
     ascii_copy(text, sizeof text, name);
     if (strlen(text) != name.len || schema_check_name(text, NULL) != 0 || is_reserved(e, text))
         return "cannot become a column, because its name is empty or reserved, has over 64 bytes "
-               "or "
-               "has a control character; rename the field at the producer";
+               "or has a control character; rename the field at the producer";
     for (uint32_t i = 0; i < e->options->extra_columns.count; i++)
         if (ascii_equal_nocase(name, e->options->extra_columns.names[i]))
             return "has the name of a field of INCLUDE METADATA; give that another name";

@@ -18,8 +18,8 @@ struct growth {
     bool allows_misfits;          /* a value that no type holds is left to the load */
     bool allows_rounding;         /* so is one that the load can round */
     bool table_forbids_rounding;  /* so errors do not suggest it */
-    bool
-        only_declared; /* a new field needs a schema; one that only a value has is left to the load */
+    /* A new field is added only if a schema declares it. Any other is left to the load. */
+    bool only_declared;
 
     uint32_t added; /* columns and fields */
     int err; /* TG_INVALID or TG_LIMIT once a change is impossible, or TG_NOMEM; nothing grows then */

@@ -173,14 +173,14 @@ static int set_export_property(const struct named_text *property, struct job *jo
     return set(&job->source, property, msg);
 }
 
-/* The property is not stored, so it has no effect on later snapshots. */
+/* Ends the report of a new snapshot. The property is not stored, so later snapshots are reported. */
 static int dismiss_snapshot(const char *value, struct job *job, struct tg_errmsg *msg)
 {
     if (!is_in(value, "true") || job->id == 0)
         return tg_fail(
             msg, TG_INVALID,
-            "'dismiss_snapshot' ends the report of a snapshot that job %s has met; set it "
-            "to true with ALTER ROUTINE LOAD then",
+            "invalid 'dismiss_snapshot' for job %s; it can only be set to true, with ALTER "
+            "ROUTINE LOAD, to end the report of a new snapshot",
             job->name);
     message_summary_dismiss_snapshot(&job->summary);
     return 0;

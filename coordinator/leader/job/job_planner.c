@@ -179,7 +179,8 @@ static void evolve_table(const struct job_view *view, struct job_planner *planne
     if (catalog_live_table(&view->state->catalog, job->targets[0].table) == NULL)
         return;
     for (uint32_t i = 0; i < reply->batch.range_count; i++)
-        slot->repeated += (uint64_t)(reply->batch.ranges[i].to - reply->batch.ranges[i].from);
+        slot->repeated_messages +=
+            (uint64_t)(reply->batch.ranges[i].to - reply->batch.ranges[i].from);
     slot->due_ms = view->now_ms + JOB_BACKOFF_MS;
     memcpy(command.user, job->owner, sizeof command.user);
     note_change(view, job, &reply->change, &command.note);
@@ -364,14 +365,14 @@ static void plan_routine(const struct job_view *view, struct job_planner *planne
         order.slot = slot;
         order.cursor_count = count;
         order.cursors = cursors;
-        order.repeated = planner->slots[slot].repeated;
+        order.repeated_messages = planner->slots[slot].repeated_messages;
         if (is_caught_up)
             hasten_probe(&planner->slots[JOB_PROBE_SLOT], job_idle_probe_ms(view, job),
                          job_scatter(job));
         else
             job_start_task(view, planner, order);
         planner->slots[slot].is_caught_up = is_caught_up;
-        planner->slots[slot].repeated = 0;
+        planner->slots[slot].repeated_messages = 0;
     }
     if (!is_failing)
         planner->error[0] = '\0';

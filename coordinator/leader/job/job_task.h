@@ -26,7 +26,8 @@ struct job_slot {
     uint64_t started_ms;
     bool awaits_reply;
     bool is_caught_up; /* Routine Load: it has no task until a probe finds messages */
-    uint64_t repeated; /* Routine Load: for the order of its next task */
+    /* Routine Load: msg_task.repeated_messages of the slot's next task. */
+    uint64_t repeated_messages;
     uint32_t failures; /* in a row */
     uint64_t due_ms;   /* of the next request */
     /* Broker Load: a part of one listing. */

@@ -4,6 +4,8 @@
 
 #include <inttypes.h>
 
+#include "common/base/ascii.h"
+
 /* Appends an item such as "2 bad rows" to a list, unless the count is 0. */
 static void list_count(uint64_t count, const char *one, const char *several, struct buf *out)
 {
@@ -26,19 +28,11 @@ void job_losses_describe(const struct job *job, struct buf *out)
                "values of unknown fields ignored", out);
 }
 
-static void print_name(const char *name, struct buf *out)
-{
-    buf_append_u8(out, '`');
-    for (; *name != '\0'; name++)
-        buf_printf(out, *name == '`' ? "%c`" : "%c", *name);
-    buf_append_u8(out, '`');
-}
-
 static void print_qualified(const struct database *db, const char *name, struct buf *out)
 {
-    print_name(db->name, out);
+    ascii_backquote(db->name, out);
     buf_append_u8(out, '.');
-    print_name(name, out);
+    ascii_backquote(name, out);
 }
 
 /* The sequence value of a row is at least the timestamp of its last event. So the DELETE keeps every
@@ -59,7 +53,7 @@ void job_losses_describe_snapshot(const struct catalog *catalog, const struct jo
         buf_append_str(out, "remedy: DELETE FROM ");
         print_qualified(db, table->name, out);
         buf_append_str(out, " WHERE ");
-        print_name(table->schema.columns[sequence].name, out);
+        ascii_backquote(table->schema.columns[sequence].name, out);
         buf_printf(out, " < %" PRId64, start->time_ms);
     } else if (knows_start && job->cursor_count == 1) {
         buf_printf(out, "remedy, if Kafka still has offset %" PRId64 ": TRUNCATE TABLE ",

@@ -171,7 +171,8 @@ static bool has_column(const struct schema *schema, const char *name)
     return schema_find(schema, name, strlen(name)) >= 0;
 }
 
-/* A job must not undo what a user did, such as dropping a column of personal data. */
+/* Refuses a name that a column had in a retained schema. A job must not undo what a user did, such as
+ * dropping a column of personal data. */
 static int check_not_removed(const struct table *table, const char *name, struct tg_errmsg *msg)
 {
     for (uint32_t i = 0; i < table->history.count; i++)
@@ -206,7 +207,8 @@ static int check_clauses(const struct job *job, const struct table *table,
     return 0;
 }
 
-/* TG_REFUSED means that the job cannot go on. After any other error, a new task tries again. */
+/* Adds and widens the columns that a task has asked for. TG_REFUSED means that the job must pause.
+ * After any other error, a new task tries again. */
 int apply_load_job_evolve(struct state *state, const struct command_job_step *command,
                           struct apply_result *result)
 {

@@ -193,7 +193,8 @@ static void add_job(struct state *state, const struct job *given, enum job_state
     kept_start(state, job, false);
 }
 
-/* For a job that begins to read change events from a topic. See job_partition_limit(). */
+/* Allows one partition to a job that begins to read change events from a topic. See
+ * job_partition_limit(). */
 static void limit_partitions(const struct state *state, struct job *job)
 {
     if (job_has_envelope(job) && state_has(state, FEATURE_MESSAGE_ORDER))

@@ -61,7 +61,7 @@ struct batch {
     int64_t step;                   /* how many offsets a probe's search steps back at most */
     bool is_extended;               /* it continues past its interval while messages arrive */
     uint64_t message_ms;            /* when the last one did; only if is_extended */
-    bool needs_key, needs_sequence; /* the load, of each message */
+    bool needs_key, needs_sequence; /* whether the load uses these parts of a message */
     bool is_full;
     bool has_ended;
     struct frame_header frame;
@@ -387,7 +387,7 @@ static void take_message(struct batch *b, struct partition_state *p,
     b->source.received += message->len;
     b->is_full = b->messages >= limits->batch_rows || b->source.received >= limits->batch_bytes ||
                  b->task->rejected.len >= TASK_REJECTED_BYTES ||
-                 (b->messages == b->task->order.repeated && !b->is_extended);
+                 (b->messages == b->task->order.repeated_messages && !b->is_extended);
     b->text = slice_of(message->payload, message->len);
     const bool is_avro = b->task->options.avro != NULL;
     const struct slice key = slice_of(message->key, MIN(message->key_len, STRING_BYTES_MAX));

@@ -25,15 +25,16 @@ struct kafka_client {
     struct kafka_login login;     /* borrows from `source` */
     uint64_t renew_ms;            /* monotonic; when to look for a newer token */
     uint64_t fresh_until_ms;      /* of the first token; see struct kafka_token */
-    bool was_rejected;            /* a token, since the last renewal */
+    bool was_rejected;            /* a broker has rejected a token since the last renewal */
     pthread_mutex_t lock;         /* guards the rest, which librdkafka's threads also set */
     int err;
     struct tg_errmsg error;
 };
 
 /* Does not wait for a connection. Copies `source`, and borrows the hosts and keys of `access`. The
- * client must not move, and must be closed also after a failure. `fetches` is how many will share
- * its memory at a time. Returns 0, TG_INVALID or TG_NOMEM. */
+ * client must not move, and must be closed also after a failure. `fetches` is the number of
+ * kafka_fetch objects that will be open at a time, which divide the memory for fetching ahead.
+ * Returns 0, TG_INVALID or TG_NOMEM. */
 int kafka_client_open(struct kafka_client *client, const struct properties *source,
                       const struct object_options *access, uint32_t fetches, struct tg_errmsg *msg);
 /* Each task must call this first. If the job logs in with tokens, it gives the client a valid one.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Each failure must be blamed on the right party. If the registry says that it has no such schema, or the
- * schema is one that we cannot use, the message is bad. After any other response the message may be good,
- * so the batch fails and the message stays in Kafka.
+/* A failed lookup either rejects the message or fails the batch. If the registry says that it has no such
+ * schema, or the schema is one that we cannot use, the message is bad. After any other response the message
+ * may be good, so the batch fails and the message stays in Kafka.
  *
  * The requests and error codes are those of the API reference of Confluent's Schema Registry. */
 #include "participant/task/kafka/schema_registry.h"
@@ -20,11 +20,11 @@ enum {
     LOOKUP_MS = 60000, /* for a schema with all its references */
     RETRY_MS = 2000,   /* before an error of the registry fails the batch */
     /* After an id that gave no usable schema. A topic of garbage must not flood the registry. */
-    FUTILE_PAUSE_MS = 20,
+    FAILURE_PAUSE_MS = 20,
     REFERENCES_MAX = 100,
     SUBJECT_BYTES_MAX = 1024,
-    RESPONSES_BYTES_MAX =
-        2 * AVRO_SCHEMA_BYTES_MAX /* of one lookup; a response escapes its schema */
+    /* Of all responses of one lookup. A response has its schema as an escaped JSON string. */
+    RESPONSES_BYTES_MAX = 2 * AVRO_SCHEMA_BYTES_MAX
 };
 
 /* The values of error_code. */
@@ -54,7 +54,8 @@ static uint64_t now_ms(void)
 
 /* ---- Requests ---- */
 
-/* A proxy, or a server at a wrong path, also responds with 404, but not with these codes. */
+/* Returns TG_NOT_FOUND if the response has one of the error codes in `codes`. A proxy, or a server at a
+ * wrong path, also responds with 404, but not with such a code. */
 static int classify_not_found(struct lookup *l, const char *codes)
 {
     const struct transfer *t = &l->registry->transfer;
@@ -106,7 +107,7 @@ static int download(struct lookup *l, const char *url)
 
 /* ---- A schema and its references ---- */
 
-/* An empty buffer gets the registry's URL, and one slash. */
+/* Writes the registry's URL into an empty buffer, with a slash at its end. */
 static void begin_url(const struct lookup *l, struct buf *url)
 {
     const char *base = l->registry->url;
@@ -239,7 +240,7 @@ static int fetch(struct schema_registry *registry, int32_t id, struct tg_errmsg 
     registry->lookups++;
     const int err = look_up(registry, id, &schema, &reason);
     if (err != 0)
-        registry->next_lookup_ms = now_ms() + FUTILE_PAUSE_MS;
+        registry->next_lookup_ms = now_ms() + FAILURE_PAUSE_MS;
     if (err == TG_NOT_FOUND) {
         if (registry->unknown_count < SCHEMA_REGISTRY_UNKNOWN_MAX)
             registry->unknown[registry->unknown_count++] = id;

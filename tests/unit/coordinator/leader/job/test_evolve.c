@@ -50,11 +50,11 @@ static void test_batch_is_repeated_with_the_new_column(void **state)
     assert_true(has_column("n"));
     struct call *again = take(TASK_LOAD);
     assert_int_equal(again->order.cursors[0].offset, 0);
-    assert_int_equal(again->order.repeated, 30);
+    assert_int_equal(again->order.repeated_messages, 30);
     assert_int_equal(again->order.schema, table()->schema.id);
     assert_int_equal(again->order.limits.changes_left, JOB_CHANGES_MAX - 1);
     answer(again, (struct msg_task_reply){.outcome = TASK_NO_ROWS});
-    assert_int_equal(take(TASK_LOAD)->order.repeated, 0);
+    assert_int_equal(take(TASK_LOAD)->order.repeated_messages, 0);
     expect("SHOW ROUTINE LOAD", "evolve:true,evolve_changes_left:99");
 
     sql("PAUSE ROUTINE LOAD FOR j");
