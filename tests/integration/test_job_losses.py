@@ -9,8 +9,14 @@ import pytest
 
 import kafka_mock
 import tide
-from routine_load import Job, apply_snapshot_remedy, reports, start, wait_reports
-from test_routine_load import with_rejected_table
+from routine_load import (
+    Job,
+    apply_snapshot_remedy,
+    reports,
+    start,
+    wait_reports,
+    with_rejected_table,
+)
 
 PROPERTIES = (
     ") PROPERTIES ('enable_unique_key_merge_on_write' = 'true', 'function_column.%s' = '%s')"

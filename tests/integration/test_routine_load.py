@@ -12,7 +12,7 @@ import pytest
 import change_stream
 import kafka_mock
 import tide
-from routine_load import Job, messages, start
+from routine_load import REJECTED, Job, messages, start, with_rejected_table
 from test_backup import backup
 
 
@@ -319,15 +319,6 @@ def test_waiting_tasks_do_not_stop_other_requests(cluster, runs_kafka_client):
 
     last.wait("its tasks were refused several times", has_retried)
     assert "too many requests" not in c.leader().log()
-
-
-REJECTED = "job VARCHAR(128), kafka_partition INT, kafka_offset BIGINT, reason STRING, message BLOB"
-
-
-def with_rejected_table(c):
-    c.sql("CREATE DATABASE d")
-    c.create_table("bad", REJECTED)
-    return c
 
 
 def wait_rejected(c, count, table="bad"):

@@ -12,12 +12,11 @@ import pytest
 
 import kafka_mock
 import tide
-from routine_load import Job
+from routine_load import REJECTED, Job
 
 URL = "confluent.schema.registry.url"
 LOGIN = "confluent.schema.registry.basic.auth.user.info"
 PASSWORD = "horse/b@ttery"
-REJECTED = "job VARCHAR(128), kafka_partition INT, kafka_offset BIGINT, reason STRING, message BLOB"
 
 
 class StubRegistry(http.server.ThreadingHTTPServer):

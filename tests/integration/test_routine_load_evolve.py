@@ -9,7 +9,7 @@ import pytest
 import iceberg_table
 import kafka_mock
 import tide
-from routine_load import Job, start
+from routine_load import REJECTED, Job, start
 from test_erasure import export, objects
 
 
@@ -85,10 +85,7 @@ def test_tasks_and_jobs_share_a_table(cluster, broker):
     broker.produce("other", [json.dumps(rows[2])])
     c.sql("CREATE DATABASE d")
     c.sql("CREATE TABLE d.t (k INT NOT NULL, v STRING) PROPERTIES ('exact' = 'true')")
-    c.create_table(
-        "bad",
-        "job VARCHAR(128), kafka_partition INT, kafka_offset BIGINT, reason STRING, message BLOB",
-    )
+    c.create_table("bad", REJECTED)
     properties = {"format": "json", "evolve": "true", "desired_concurrent_number": 2}
     job = Job(c, broker.address, "t", rejected_table="bad", **properties)
     c.sql(

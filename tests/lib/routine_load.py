@@ -7,6 +7,7 @@ import json
 import tide
 
 JSON_COLUMNS = ("Statistic", "Progress", "Lag")
+REJECTED = "job VARCHAR(128), kafka_partition INT, kafka_offset BIGINT, reason STRING, message BLOB"
 
 
 def pairs(properties):
@@ -93,6 +94,12 @@ def start(c, address, name, *args, **kwargs):
     c.sql("CREATE DATABASE IF NOT EXISTS d")
     c.create_table(name, "k INT NOT NULL, v STRING")
     return Job(c, address, name, *args, **kwargs)
+
+
+def with_rejected_table(c):
+    c.sql("CREATE DATABASE d")
+    c.create_table("bad", REJECTED)
+    return c
 
 
 def messages(keys):

@@ -19,10 +19,9 @@ from confluent_kafka.schema_registry import Schema, SchemaReference
 import kafka_broker
 import schema_registry
 import tide
-from routine_load import Job
+from routine_load import REJECTED, Job
 
 PREFIX = "confluent.schema.registry."
-REJECTED = "job VARCHAR(128), kafka_partition INT, kafka_offset BIGINT, reason STRING, message BLOB"
 SCHEMAS, DATA_PER_SCHEMA = 300, 10
 
 pytestmark = pytest.mark.usefixtures("runs_kafka_client")
