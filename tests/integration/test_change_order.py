@@ -88,6 +88,7 @@ def test_placeholders_and_deletes_while_a_topic_grows_three_times(c, broker):
     job.control("STOP")
 
 
+@pytest.mark.long
 def test_later_offset_wins_within_a_partition(c, broker):
     """Each message is a batch. The last event changes a key, and is read after the offset was set."""
     stream = ChangeStream(1)
@@ -110,6 +111,7 @@ def test_later_offset_wins_within_a_partition(c, broker):
     job.control("STOP")
 
 
+@pytest.mark.long
 def test_merge_pauses_exactly_at_the_event(c, broker):
     stream = ChangeStream(2)
     for k in range(20):
@@ -170,6 +172,7 @@ def test_metadata_as_fields(c, broker, form):
     job.control("STOP")
 
 
+@pytest.mark.long
 def test_plain_job_keeps_the_newest_message(c, broker):
     """The keys are binary, and the sequence column is hidden."""
     records = [(0, "a", "1", 2000), (0, "a", "2", 1000), (1, "a", "3", 1500)]

@@ -196,6 +196,7 @@ def test_snapshots_differ_by_their_position(cluster, broker, first, second):
     assert source.send("r", [1, 2], **second)
 
 
+@pytest.mark.long
 def test_held_level(cluster, broker):
     """A snapshot that spans the upgrade must not be taken for a whole one."""
     c = cluster(1, 1, ["hold_feature_level=true"])

@@ -283,6 +283,7 @@ def test_only_routine_load_takes_avro(cluster):
 
 
 @pytest.mark.parametrize("evolves", [False, True])
+@pytest.mark.long
 def test_change_events(cluster, broker, stub, evolves):
     """The schemas have the form that AvroConverter gives those of Debezium."""
 
