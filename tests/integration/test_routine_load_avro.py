@@ -264,6 +264,17 @@ def test_hosts_are_restricted_also_after_a_redirect(cluster, broker, stub):
     assert stub.count(1) == 1
 
 
+def test_held_level(cluster):
+    c = cluster(1, 1, ["hold_feature_level=true"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    create = (
+        "CREATE ROUTINE LOAD d.t ON t PROPERTIES ('format' = 'avro') "
+        f"FROM KAFKA ('kafka_broker_list' = 'h:1', 'kafka_topic' = 't', '{URL}' = 'http://h')"
+    )
+    assert "the format avro needs feature level 4" in c.sql(create, fails=True)
+
+
 def test_only_routine_load_takes_avro(cluster):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
