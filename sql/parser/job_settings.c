@@ -327,6 +327,19 @@ static int parse_offset(const struct job *job, const char *text, struct job_curs
     return 0;
 }
 
+/* Afterwards the status offers no statement that removes the rows from before the job's latest snapshot. */
+static void forget_snapshot_start(struct job *job)
+{
+    if (job->summary.snapshot.time_ms != 0)
+        job->summary.snapshot.offset = SNAPSHOT_OFFSET_UNKNOWN;
+}
+
+/* Even OFFSET_BEGINNING skips messages, if they have expired. */
+static bool may_skip_messages(const struct job_cursor *old, const struct job_cursor *cursor)
+{
+    return cursor->offset < 0 || cursor->offset > old->offset;
+}
+
 static int set_cursors(struct job *job, const char *partitions, const char *offsets,
                        struct tg_errmsg *msg)
 {
@@ -347,6 +360,8 @@ static int set_cursors(struct job *job, const char *partitions, const char *offs
             return tg_fail(msg, TG_INVALID, "kafka_partitions lists %d twice", cursor.partition);
         listed[partition] = true;
         const struct job_cursor *old = job_find_cursor(job, cursor.partition);
+        if (old != NULL && may_skip_messages(old, &cursor)) /* which may be of the snapshot */
+            forget_snapshot_start(job);
         if (old != NULL)
             cursor.floor = job_floor_after(old);
         else if (!job->fixed_partitions)
@@ -378,8 +393,7 @@ static int set_positions(const struct properties *given, struct job *job, struct
                            "kafka_offsets; give both again");
         job->cursor_count = 0;
         job->fixed_partitions = partitions != NULL;
-        if (job->summary.snapshot.time_ms != 0) /* its offset is in the old topic */
-            job->summary.snapshot.offset = SNAPSHOT_OFFSET_UNKNOWN;
+        forget_snapshot_start(job); /* its offset is in the old topic */
     }
     if (job->cursor_count > 0 && (partitions != NULL) != (offsets != NULL || start != NULL))
         return tg_fail(

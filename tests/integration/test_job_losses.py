@@ -182,6 +182,42 @@ def test_new_snapshot_and_its_remedy(cluster, broker, partitions, definition):
     assert gauge(c, "new_snapshot") == 1
 
 
+def test_no_statement_removes_the_rows_of_another_job(cluster, broker):
+    c = cluster()
+    source = Source(c, broker, 1, SEQUENCE_COLUMN)
+    broker.create_topic("shard")
+    broker.produce("shard", ['{"op": "c", "after": {"k": 100}}'])
+    c.sql(
+        "CREATE ROUTINE LOAD d.shard ON t PROPERTIES ('envelope' = 'debezium') "
+        f"FROM KAFKA ('kafka_broker_list' = '{broker.address}', 'kafka_topic' = 'shard')"
+    )
+    assert not source.send("r", [1, 2], lsn=100)
+    assert source.send("r", [1], lsn=200)
+    remedy = tide.wait_until("the status reports it", lambda: reports(c).get("new_snapshot"))
+    assert remedy == "remedy: compare the table with its sources, since another job loads it too"
+
+
+@pytest.mark.long
+def test_no_statement_removes_the_rows_of_skipped_events(cluster, broker):
+    c = cluster()
+    source = Source(c, broker, 1, SEQUENCE_COLUMN)
+    assert not source.send("r", [1, 2, 3, 4], lsn=100)
+    assert source.send("r", [1], lsn=200)
+    source.job.control("PAUSE")
+    broker.produce("t", [json.dumps({"op": "r", "source": {"lsn": 200}, "after": {"k": 2}})])
+    source.sent += 1
+    source.job.resume_with({"kafka_partitions": 0, "kafka_offsets": source.sent})
+    assert source.send("r", [3], lsn=200)
+    remedy = tide.wait_until("the status reports it", lambda: reports(c).get("new_snapshot"))
+    assert remedy == "remedy: take another snapshot, since the job may lack a part of this one"
+
+    assert source.send("r", [1, 2, 3], lsn=300)
+    tide.wait_until("the status follows", lambda: "DELETE" in reports(c)["new_snapshot"])
+    apply_snapshot_remedy(source.job)
+    c.wait_published()
+    assert source.keys() == [1, 2, 3]
+
+
 @pytest.mark.parametrize(
     "first, second",
     [

@@ -3,6 +3,9 @@
 #include "coordinator/leader/status/job_losses.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
+
+#include "common/base/check.h"
 
 #include "common/base/ascii.h"
 
@@ -35,11 +38,36 @@ static void print_qualified(const struct database *db, const char *name, struct 
     ascii_backquote(name, out);
 }
 
+static int compare_ids(const void *a, const void *b)
+{
+    const table_id x = *(const table_id *)a, y = *(const table_id *)b;
+
+    return (x > y) - (x < y);
+}
+
+/* Whether more than one Routine Load has the table. At least one must. */
+static bool has_several_jobs(const struct jobs *jobs, table_id table, struct loaded_tables *loaded)
+{
+    if (loaded->ids == NULL) {
+        loaded->ids = tg_must_calloc(jobs->count, sizeof *loaded->ids);
+        for (uint32_t i = 0; i < jobs->count; i++)
+            if (jobs->list[i].kind == ROUTINE_LOAD)
+                loaded->ids[loaded->count++] = jobs->list[i].targets[0].table;
+        qsort(loaded->ids, loaded->count, sizeof *loaded->ids, compare_ids);
+    }
+    const table_id *at = bsearch(&table, loaded->ids, loaded->count, sizeof table, compare_ids);
+
+    TG_CHECK(at != NULL);
+    return (at > loaded->ids && at[-1] == table) ||
+           (at + 1 < loaded->ids + loaded->count && at[1] == table);
+}
+
 /* The sequence value of a row is at least the timestamp of its last event. So the DELETE keeps every
  * row that the snapshot or a later event has written. */
-void job_losses_describe_snapshot(const struct catalog *catalog, const struct job *job,
-                                  struct buf *out)
+void job_losses_describe_snapshot(const struct state *state, const struct job *job,
+                                  struct loaded_tables *loaded, struct buf *out)
 {
+    const struct catalog *catalog = &state->catalog;
     const struct table *table = catalog_live_table(catalog, job->targets[0].table);
     const struct snapshot_start *start = &job->summary.snapshot;
 
@@ -49,7 +77,13 @@ void job_losses_describe_snapshot(const struct catalog *catalog, const struct jo
     const int sequence = schema_find_sequence(&table->schema);
     const bool knows_start = start->offset != SNAPSHOT_OFFSET_UNKNOWN;
 
-    if (knows_start && sequence >= 0) {
+    if (has_several_jobs(&state->jobs, table->id, loaded)) {
+        buf_append_str(
+            out, "remedy: compare the table with its sources, since another job loads it too");
+    } else if (!knows_start && sequence >= 0) {
+        buf_append_str(out,
+                       "remedy: take another snapshot, since the job may lack a part of this one");
+    } else if (sequence >= 0) {
         buf_append_str(out, "remedy: DELETE FROM ");
         print_qualified(db, table->name, out);
         buf_append_str(out, " WHERE ");

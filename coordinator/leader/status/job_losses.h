@@ -10,8 +10,15 @@
  * nothing for losses from before feature level 4. */
 void job_losses_describe(const struct job *job, struct buf *out);
 
+/* The table of each Routine Load, sorted, so that a pass over the jobs does not compare all pairs. Starts
+ * zeroed, is filled on first use, and is valid until the jobs change. The caller frees `ids`. */
+struct loaded_tables {
+    table_id *ids;
+    uint32_t count;
+};
+
 /* Says how to remove the rows that precede the job's new snapshot, which it must have. */
-void job_losses_describe_snapshot(const struct catalog *catalog, const struct job *job,
-                                  struct buf *out);
+void job_losses_describe_snapshot(const struct state *state, const struct job *job,
+                                  struct loaded_tables *loaded, struct buf *out);
 
 #endif

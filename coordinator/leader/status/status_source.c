@@ -538,9 +538,10 @@ static void add_job_with(struct status_source *source, const struct catalog *cat
 }
 
 /* Lists a Routine Load once for each kind of loss, because each has its own detail. */
-static void collect_losses(struct status_source *source, const struct catalog *catalog,
-                           const struct job *job, uint64_t now_us)
+static void collect_losses(struct status_source *source, const struct state *state,
+                           const struct job *job, struct loaded_tables *loaded, uint64_t now_us)
 {
+    const struct catalog *catalog = &state->catalog;
     struct buf detail = BUF_INIT;
 
     if (job_is_lossy(job, now_us)) {
@@ -553,7 +554,7 @@ static void collect_losses(struct status_source *source, const struct catalog *c
                      &detail);
     }
     if (message_summary_has_new_snapshot(&job->summary)) {
-        job_losses_describe_snapshot(catalog, job, &detail);
+        job_losses_describe_snapshot(state, job, loaded, &detail);
         add_job_with(source, catalog, job, (struct object_facts){.has_new_snapshot = true},
                      &detail);
     }
@@ -564,6 +565,7 @@ static void collect_jobs(struct status_source *source, const struct state *state
 {
     const struct jobs *jobs = &state->jobs;
     const uint64_t now_us = clock_wall_us(source->context->clock);
+    struct loaded_tables loaded = {0};
 
     for (const struct job *job = jobs->list; job != NULL && job < jobs->list + jobs->count; job++) {
         const struct job_planner *planner = job_daemon_find(*source->jobs, job);
@@ -577,8 +579,9 @@ static void collect_jobs(struct status_source *source, const struct state *state
             (object.is_paused || object.is_retrying || object.lag > STATUS_LAG))
             add_job(source, &state->catalog, job, object);
         if (job->kind == ROUTINE_LOAD)
-            collect_losses(source, &state->catalog, job, now_us);
+            collect_losses(source, state, job, &loaded, now_us);
     }
+    free(loaded.ids);
     for (uint32_t i = 0; i < jobs->ended_count; i++)
         if (job_failed_recently(&jobs->ended[i], elapsed_ms))
             add_job(source, &state->catalog, &jobs->ended[i],
