@@ -157,12 +157,24 @@ static struct change *append_change(struct schema_evolution *e, int column, stru
     return &e->changes[e->count++];
 }
 
+/* Whether the current row is a change event that follows one with new fields. Its own new fields wait for
+ * the next load, since only then can debezium.c notice that one of them is an earlier field, renamed. */
+static bool follows_new_fields(const struct schema_evolution *e)
+{
+    for (uint32_t i = 0; e->options->is_debezium && i < e->count_before_row; i++)
+        if (e->changes[i].column < 0)
+            return true;
+    return false;
+}
+
 /* The first type that is asked for wins. The next load can widen it. */
 static void add_column(struct schema_evolution *e, struct slice name, const struct type_node *tree,
                        bool is_instant)
 {
     char text[NAME_BYTES];
 
+    if (follows_new_fields(e))
+        return;
     for (uint32_t i = 0; i < e->count; i++)
         if (e->changes[i].column < 0 && ascii_equal_nocase(name, e->changes[i].added.name))
             return;

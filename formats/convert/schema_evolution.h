@@ -4,7 +4,7 @@
  *
  * A load cannot store a value for which its schema has no place. So once a change is needed, the load
  * must not commit. It still reads the rest of its input, so that one ALTER serves the whole batch, which
- * is then loaded again.
+ * is then loaded again. Of change events, only the first with new fields adds columns.
  *
  * A row that has a schema asks for changes before it is converted, because it may not fit the table
  * yet. Other rows can only ask for columns, and do so after their conversion, so a bad row asks for none. */

@@ -133,3 +133,25 @@ def test_change_events_add_and_widen_columns(cluster, broker):
         {"k": 2, "m": 2**40, "day": "1970-01-02"},
         {"k": 3, "m": 3},
     ]
+
+
+@pytest.mark.parametrize("has_schema", [True, False])
+def test_backlog_adds_a_column_and_renames_it(cluster, broker, has_schema):
+    c = cluster()
+    k, text = {"type": "int32"}, {"type": "string"}
+    events = [
+        event({"k": 1, "old": "a"}, k=k, old=text),
+        event({"k": 2, "new": "b"}, k=k, new=text),
+    ]
+    broker.create_topic("events", 1)
+    broker.produce("events", [json.dumps(e if has_schema else e["payload"]) for e in events])
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (k INT PRIMARY KEY)")
+    source = {"kafka_topic": "events"}
+    job = Job(c, broker.address, "t", source=source, envelope="debezium", evolve="true")
+    row = job.wait("it stops", lambda r: r["State"] == "PAUSED" or r["Progress"].get("0") == "1")
+    assert "`new` has the place of column `old`" in row["ReasonOfStateChanged"], scan(c)
+    c.sql("ALTER TABLE d.t RENAME COLUMN old new")
+    job.control("RESUME")
+    job.wait_keys([1, 2])
+    assert scan(c) == [{"k": 1, "new": "a"}, {"k": 2, "new": "b"}]

@@ -185,7 +185,8 @@ static int check_not_removed(const struct table *table, const char *name, struct
 }
 
 /* Counts the clauses that would take effect. Returns TG_STALE if the task has to look at its messages
- * again. A new column does not depend on the others, so the tasks of a job need not take turns for those. */
+ * again. A new column does not depend on the others, so the tasks of a job need not take turns for those.
+ * The exception is a new field of a change event, which may be another task's new field, renamed. */
 static int check_clauses(const struct job *job, const struct table *table,
                          const struct command_job_step *command, uint32_t *count,
                          struct tg_errmsg *msg)
@@ -194,10 +195,10 @@ static int check_clauses(const struct job *job, const struct table *table,
         const struct column_change *clause = &command->change.list[i];
         const bool adds = clause->action == COLUMN_ADD;
 
-        if (!adds && command->schema != table->schema.id)
-            return tg_fail(msg, TG_STALE, "table %s was altered meanwhile", table->name);
         if (adds && has_column(&table->schema, clause->column.name))
             continue;
+        if ((!adds || job_has_envelope(job)) && command->schema != table->schema.id)
+            return tg_fail(msg, TG_STALE, "table %s was altered meanwhile", table->name);
         if (adds && check_not_removed(table, clause->column.name, msg) != 0)
             return TG_REFUSED;
         ++*count;

@@ -86,6 +86,19 @@ static void test_table_was_altered_meanwhile(void **state)
     assert_int_equal(changes_left(), JOB_CHANGES_MAX - 2);
 }
 
+/* The field may be the other one, renamed. */
+static void test_new_field_of_an_event_needs_the_current_columns(void **state)
+{
+    (void)state;
+    struct call *task =
+        start_routine(CREATE "PROPERTIES ('evolve' = 'true', 'envelope' = 'debezium')" KAFKA(""));
+    alter("ALTER TABLE t ADD COLUMN a INT");
+    ask(task, COLUMN_ADD, "b");
+    assert_false(has_column("b"));
+    ask(take(TASK_LOAD), COLUMN_ADD, "b");
+    assert_true(has_column("b"));
+}
+
 static void test_tasks_cannot_exceed_the_limit_together(void **state)
 {
     (void)state;
@@ -175,6 +188,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_batch_is_repeated_with_the_new_column),
         TEST(test_table_was_altered_meanwhile),
+        TEST(test_new_field_of_an_event_needs_the_current_columns),
         TEST(test_tasks_cannot_exceed_the_limit_together),
         TEST(test_old_tasks_change_nothing),
         TEST(test_refused_change_pauses_the_job),
