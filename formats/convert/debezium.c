@@ -592,7 +592,8 @@ static bool has_member(const struct json_value *row, const char *wanted)
 }
 
 /* Debezium does not announce a rename. A new column for the new name would lack the values of all
- * earlier rows, so a field is not taken for new if it has the place of a column that the row lacks. */
+ * earlier rows, so a field is not taken for new if it has the place of a column that the row lacks.
+ * That can be any column after the previous field's, since the table appends those that the source inserts. */
 static int check_no_rename(struct decoder *d, const struct json_value *row)
 {
     const struct row_mapping *m = d->mapping;
@@ -600,20 +601,22 @@ static int check_no_rename(struct decoder *d, const struct json_value *row)
     struct json_iter members;
     struct slice name;
     uint32_t next = 0;
+    const struct row_field *checked = m->fields + m->field_count; /* the row has all from here on */
 
     json_iter_init(&members, row);
     while (members.left <= COLUMNS_MAX && json_iter_member(&members, &name, &value)) {
         if (find_column(m, name, &next) != NULL)
             continue;
-        const struct row_field *field = &m->fields[next % m->field_count];
-        while (field < m->fields + m->field_count && !is_from_source(m, field))
+        const struct row_field *first = &m->fields[next % m->field_count], *field = first;
+        while (field < checked && (!is_from_source(m, field) || has_member(row, field->name)))
             field++;
-        if (field < m->fields + m->field_count && !has_member(row, field->name))
+        if (field < checked)
             return tg_fail(d->msg, TG_INVALID,
                            "the new field `%.*s` has the place of column `%s`, which the event "
                            "lacks, so the source may have renamed that; rename the column with "
                            "ALTER TABLE, or else add the new one",
                            SHOWN(name), field->name);
+        checked = MIN(checked, first);
     }
     return 0;
 }

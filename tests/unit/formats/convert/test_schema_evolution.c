@@ -356,6 +356,7 @@ static void test_renamed_field_is_not_new(void **state)
     (void)state;
     check_bad("a INT, b INT", BARE_EVENT("'x':1,'b':1"), "`x` has the place of column `a`");
     check_bad("a INT", EVENT(FIELD("x", "int32"), "'x':null"), "`x` has the place of column `a`");
+    check_bad("a INT, added INT", BARE_EVENT("'x':1,'a':1"), "the place of column `added`");
     CHECK("a INT, b INT", BARE_EVENT("'b':1,'x':'new'"), "x STRING");
     CHECK("a INT, b INT", BARE_EVENT("'a':1,'x':'new','b':1"), "x STRING");
     CHECK("a INT, at DATETIME DEFAULT CURRENT_TIMESTAMP", BARE_EVENT("'a':1,'x':'new'"),
