@@ -5,6 +5,7 @@ has Confluent's serializer, and a registry that we did not write."""
 import contextlib
 import http.server
 import json
+import re
 import struct
 import threading
 
@@ -252,6 +253,37 @@ def test_logins_are_hidden_and_stay_with_their_address(cluster, broker, stub):
     assert "horse" not in str(seen) and "ttery" not in str(seen)
 
 
+def test_who_changes_the_registry_must_own_the_job(cluster, broker, stub):
+    def alter_as_ann(name, value):
+        body = json.dumps({"stmt": f"ALTER ROUTINE LOAD FOR d.t FROM KAFKA ('{name}' = '{value}')"})
+        auth = tide.basic_auth("ann", "pw")
+        return tide.request(
+            c.address(), "POST", "/api/query/default_cluster", body, auth=auth
+        ).json()
+
+    c = cluster(1, 1)
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    start(c, broker, stub).control("PAUSE")
+    c.sql("GRANT ADMIN_PRIV ON *.* TO ann")
+    assert alter_as_ann(LOGIN, "ann:secret")["code"] == 0
+    c.sql("GRANT LOAD_PRIV ON d.* TO ann")
+    c.sql("REVOKE ADMIN_PRIV ON *.* FROM ann")
+    assert alter_as_ann(URL, "http://own")["code"] == 0
+    c.sql(f"ALTER ROUTINE LOAD FOR d.t FROM KAFKA ('{LOGIN}' = 'root:secret')")
+    assert "ADMIN_PRIV" in str(alter_as_ann(URL, "http://elsewhere"))
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+def test_the_example_of_the_guide_needs_level_4(cluster, runs_kafka_client, is_held):
+    c = cluster(1, 1, ["hold_feature_level=true"] if is_held else [])
+    guide = (tide.SOURCE / "docs/guide/routine-load.md").read_text()
+    table, job = re.search(r"## Avro\n.*?```sql\n(.*?);\n```", guide, re.S)[1].split(";")
+    c.sql("CREATE DATABASE shop")
+    c.sql(table)
+    result = c.sql(job.replace("localhost:9092", "127.0.0.1:1"), fails=is_held)
+    assert ("avro needs feature level 4" in str(result)) == is_held
+
+
 def test_hosts_are_restricted_also_after_a_redirect(cluster, broker, stub):
     c = cluster(1, 1, participant=["job_denied_hosts=127.0.0.2"])
     denied = stub.url.replace("127.0.0.1", "127.0.0.2")
@@ -280,6 +312,8 @@ def test_only_routine_load_takes_avro(cluster):
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT")
     assert "unknown data format" in c.load("t", "1", {"format": "avro"})["Message"]
+    load = "LOAD LABEL d.l (DATA INFILE ('http://h/f') INTO TABLE t FORMAT AS 'avro') WITH S3 ('provider' = 'S3')"
+    assert "format 'avro' is not supported" in c.sql(load, fails=True)
     create = (
         "CREATE ROUTINE LOAD d.t ON t PROPERTIES ('format' = '%s') "
         "FROM KAFKA ('kafka_broker_list' = 'h:1', 'kafka_topic' = 't'%s)"
