@@ -27,8 +27,7 @@ void binary_append_text(struct slice bytes, struct buf *out)
 
 bool binary_parse(struct slice text, uint8_t *to, size_t *len)
 {
-    if (text.len < 2 || text.len % 2 != 0 || (text.data[0] != '0' && text.data[0] != '\\') ||
-        text.data[1] != 'x')
+    if (!binary_has_prefix(text) || text.len % 2 != 0)
         return false;
     for (size_t i = 2; i < text.len; i += 2) {
         const int high = ascii_hex_digit(text.data[i]), low = ascii_hex_digit(text.data[i + 1]);

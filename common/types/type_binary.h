@@ -19,6 +19,11 @@ uint8_t *binary_print(struct slice bytes, uint8_t *to);
 /* Allocation failure sets out->err. */
 void binary_append_text(struct slice bytes, struct buf *out);
 
+/* Whether the text begins with a prefix that binary_parse accepts. */
+static inline bool binary_has_prefix(struct slice text)
+{
+    return text.len >= 2 && text.data[1] == 'x' && (text.data[0] == '0' || text.data[0] == '\\');
+}
 /* Writes at most text.len / 2 bytes and sets *len, or returns false. Also accepts PostgreSQL's
  * prefix, \x. */
 bool binary_parse(struct slice text, uint8_t *to, size_t *len);

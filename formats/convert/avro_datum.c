@@ -23,6 +23,7 @@ struct decoder {
     const uint8_t *at, *end;
     struct buf *out;
     size_t out_max; /* the longest that `out` may become */
+    struct avro_decoding *decoding;
     int err;
     const char *reason;
     struct slice field; /* avro_member.text of the innermost field with the error */
@@ -160,6 +161,17 @@ static void put_string(struct decoder *d, struct slice text)
     } else {
         fail(d, TG_SYNTAX, "a string is not valid UTF-8");
     }
+}
+
+/* A `string`, as opposed to the key of a map. */
+static inline void put_string_value(struct decoder *d, struct slice text)
+{
+    if (binary_has_prefix(text)) {
+        d->decoding->has_hex_strings = true;
+        if (d->decoding->masks_hex_strings)
+            text = slice_str(AVRO_HEX_STRING_MASK);
+    }
+    put_string(d, text);
 }
 
 /* JSON has no NaN or infinities. These strings are Java's, and columns take them. */
@@ -451,7 +463,7 @@ static void put_value(struct decoder *d, const struct avro_node *node, struct pl
         put_binary(d, node, read_fixed(d, node->count), at.form);
         break;
     case AVRO_STRING:
-        put_string(d, read_bytes(d));
+        put_string_value(d, read_bytes(d));
         break;
     case AVRO_ENUM:
         if ((choice = read_choice(d, node)) != NULL)
@@ -474,17 +486,19 @@ static void put_value(struct decoder *d, const struct avro_node *node, struct pl
 }
 
 int avro_datum_decode(const struct avro_schema *schema, struct slice datum, struct buf *out,
-                      const struct json_value **description, struct tg_errmsg *msg)
+                      struct avro_decoding *decoding, struct tg_errmsg *msg)
 {
     const struct avro_node *root = schema->root;
     const struct avro_member whole = {.type = root}, *value = &whole;
     struct decoder d = {.at = datum.data,
                         .end = datum.data + datum.len,
                         .out = out,
+                        .decoding = decoding,
                         .out_max = out->len +
                                    MIN(AVRO_JSON_BYTES_BASE + datum.len * AVRO_JSON_BYTES_PER_BYTE,
                                        AVRO_JSON_BYTES_MAX)};
 
+    decoding->has_hex_strings = false;
     if (root->kind == AVRO_UNION)
         value = read_choice(&d, root);
     if (root->kind == AVRO_BYTES)
@@ -501,6 +515,6 @@ int avro_datum_decode(const struct avro_schema *schema, struct slice datum, stru
                        (const char *)d.field.data + 1);
     if (d.err != 0)
         return tg_fail(msg, d.err, "%s", d.reason);
-    *description = schema->descriptions[value == &whole ? 0 : value - root->members];
+    decoding->description = schema->descriptions[value == &whole ? 0 : value - root->members];
     return 0;
 }

@@ -13,13 +13,23 @@ enum {
     AVRO_JSON_BYTES_MAX = 32 * 1024 * 1024
 };
 
-/* Appends one compact JSON value, and sets *description to the one of schema->descriptions that fits it.
+/* A hex string is a `string` that begins like the text of bytes (see type_binary.h), so that the JSON does not
+ * tell the two apart. The mask can replace it: no bytes and no other string have that text. */
+#define AVRO_HEX_STRING_MASK "0x?"
+
+struct avro_decoding {
+    bool masks_hex_strings; /* set by the caller; the others are results */
+    bool has_hex_strings;
+    const struct json_value *description; /* the one of schema->descriptions that fits the datum */
+};
+
+/* Appends one compact JSON value, and sets the results in `decoding`.
  * The datum is always read with the schema that wrote it. As in Confluent's serializers, a datum whose
  * whole schema is `bytes` has no length.
  *
  * Errors: TG_SYNTAX if the bytes are not exactly one datum of the schema, TG_LIMIT if it is too large or
  * too deep, and TG_NOMEM, which sets no message. `out` then has partial text. */
 int avro_datum_decode(const struct avro_schema *schema, struct slice datum, struct buf *out,
-                      const struct json_value **description, struct tg_errmsg *msg);
+                      struct avro_decoding *decoding, struct tg_errmsg *msg);
 
 #endif

@@ -4,7 +4,6 @@
 
 #include "common/base/endian.h"
 #include "common/base/hash.h"
-#include "formats/convert/avro_datum.h"
 
 enum { HEADER_BYTES = 5 };
 
@@ -32,7 +31,7 @@ bool avro_message_id(struct slice message, int32_t *id)
 }
 
 int avro_message_decode(const struct avro_schemas *schemas, struct slice message, struct buf *out,
-                        const struct json_value **description, struct tg_errmsg *msg)
+                        struct avro_decoding *decoding, struct tg_errmsg *msg)
 {
     int32_t id = 0;
 
@@ -50,7 +49,7 @@ int avro_message_decode(const struct avro_schemas *schemas, struct slice message
         return tg_fail(msg, TG_INVALID, "schema %d cannot be used: %s", id, entry->fault);
     const int err = avro_datum_decode(
         entry->schema, slice_of(message.data + HEADER_BYTES, message.len - HEADER_BYTES), out,
-        description, msg);
+        decoding, msg);
 
     return err == 0 || err == TG_NOMEM ? err : tg_wrap(msg, err, "with schema %d", id);
 }

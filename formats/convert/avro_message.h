@@ -4,7 +4,7 @@
 #ifndef TG_FORMATS_CONVERT_AVRO_MESSAGE_H
 #define TG_FORMATS_CONVERT_AVRO_MESSAGE_H
 
-#include "formats/convert/avro_schema.h"
+#include "formats/convert/avro_datum.h"
 
 /* The schemas of one registry, by id. It starts zeroed. One thread at a time. The source of a load adds
  * the schema of each message before the parser gets that message, and removes none during the load. */
@@ -15,11 +15,11 @@ struct avro_schemas {
 
 /* Whether the text is in the wire format. If so, sets *id, which is not negative. */
 bool avro_message_id(struct slice message, int32_t *id);
-/* Appends the message as JSON, and sets *description, which is valid until avro_schemas_clear. Fails
+/* Appends the message as JSON, with a description that is valid until avro_schemas_clear. Fails
  * as avro_datum_decode does; also with TG_SYNTAX for another format or an id that the set lacks, and with
  * TG_INVALID for an id whose schema is unusable. */
 int avro_message_decode(const struct avro_schemas *schemas, struct slice message, struct buf *out,
-                        const struct json_value **description, struct tg_errmsg *msg);
+                        struct avro_decoding *decoding, struct tg_errmsg *msg);
 
 bool avro_schemas_has(const struct avro_schemas *schemas, int32_t id);
 /* Adds an id that the set lacks, and takes over its schema. If that is NULL, `fault` says why the id's

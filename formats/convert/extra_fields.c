@@ -102,10 +102,9 @@ static bool put_key(struct slice key, bool is_binary, struct buf *out)
 static bool put_avro_key(const struct avro_schemas *schemas, struct slice key,
                          struct column_type type, struct buf *out)
 {
-    const struct json_value *description = NULL;
     const size_t begin = out->len;
     struct json_doc *doc = NULL;
-    const int err = avro_message_decode(schemas, key, out, &description, NULL);
+    const int err = avro_message_decode(schemas, key, out, &(struct avro_decoding){0}, NULL);
 
     TG_CHECK(err == 0 || out->err != 0);
     if (err != 0)

@@ -59,7 +59,38 @@ struct json_parser {
     const struct json_value *schema;     /* Kafka Connect's, of the current message; or NULL */
     const struct json_value *key_schema; /* likewise, of its key */
     struct buf decoded, decoded_key;     /* the current Avro message, as JSON */
+    bool has_hex_strings;                /* in its value; see avro_datum.h */
+    struct buf binary_inputs;            /* of struct binary_input; only for Avro */
 };
+
+/* A field whose text a VARBINARY column parses as hexadecimal. */
+struct binary_input {
+    uint32_t field;
+    const char *column;
+};
+
+/* Whether the column is given text that comes from the field. */
+static bool gets_text_of(const struct row_target *target, uint32_t field)
+{
+    if (target->expr == NULL)
+        return target->field == (int)field;
+    return target->reads != NULL && target->reads[field] &&
+           expr_type(target->expr).kind != TYPE_VARBINARY;
+}
+
+static void list_binary_inputs(const struct row_mapping *mapping, struct buf *inputs)
+{
+    for (uint32_t i = 0; i < mapping->target_count; i++) {
+        const struct row_target *target = &mapping->targets[i];
+
+        if (target->type.kind != TYPE_VARBINARY)
+            continue;
+        for (uint32_t field = 0; field < mapping->field_count; field++)
+            if (gets_text_of(target, field))
+                buf_append(inputs, &(struct binary_input){field, target->name},
+                           sizeof(struct binary_input));
+    }
+}
 
 int json_parser_open(const struct row_mapping *mapping, const struct load_options *options,
                      size_t chunk_bytes, struct json_parser **parser)
@@ -79,7 +110,10 @@ int json_parser_open(const struct row_mapping *mapping, const struct load_option
     p->capacity = chunk_bytes < JSON_CHUNK_BYTES_MIN ? JSON_CHUNK_BYTES_MIN : chunk_bytes;
     p->data = memory_alloc(p->capacity + PADDING);
     p->pool = json_pool_open();
-    if (p->data == NULL || json_rows_open(mapping, options, p->capacity, &p->rows) != 0) {
+    if (options->avro != NULL && !options->is_debezium) /* debezium.c checks the types itself */
+        list_binary_inputs(mapping, &p->binary_inputs);
+    if (p->data == NULL || p->binary_inputs.err != 0 ||
+        json_rows_open(mapping, options, p->capacity, &p->rows) != 0) {
         json_parser_close(p);
         return TG_NOMEM;
     }
@@ -98,6 +132,7 @@ void json_parser_close(struct json_parser *parser)
     buf_close(&parser->event);
     buf_close(&parser->decoded);
     buf_close(&parser->decoded_key);
+    buf_close(&parser->binary_inputs);
     memory_free(parser->data);
     free(parser);
 }
@@ -276,6 +311,12 @@ static int add_event(struct json_parser *p, struct slice line)
     return continue_array(p);
 }
 
+static bool is_root_per_element(const struct load_options *options, const struct json_value *root)
+{
+    return options->has_json_root && options->strip_outer_array &&
+           json_value_kind(root) == JSON_ARRAY && options->json_root.steps[0].name != NULL;
+}
+
 /* Adds the rows of a document. The error log gets `line` for document errors and `row_line` for row
  * errors (see json_rows_add). */
 static int add_document(struct json_parser *p, const struct json_value *root, struct slice line,
@@ -285,9 +326,7 @@ static int add_document(struct json_parser *p, const struct json_value *root, st
 
     if (p->options->is_debezium)
         return add_event(p, line);
-    p->root_per_element = p->options->has_json_root && p->options->strip_outer_array &&
-                          json_value_kind(root) == JSON_ARRAY &&
-                          p->options->json_root.steps[0].name != NULL;
+    p->root_per_element = is_root_per_element(p->options, root);
     if (p->options->has_json_root && !p->root_per_element) {
         const char *error = apply_root(p, &value);
         if (error != NULL)
@@ -538,31 +577,36 @@ bool json_parser_decodes_keys(const struct row_mapping *mapping, const struct lo
  * avro_message_decode, but never with TG_SYNTAX: the value is a row, which must not be skipped as noise. */
 static int decode_key(struct json_parser *p, struct slice key, struct tg_errmsg *reason)
 {
+    struct avro_decoding decoding = {0};
+
     p->key = key;
     p->key_schema = NULL;
     if (!avro_message_id(key, &(int32_t){0}) || !json_parser_decodes_keys(p->mapping, p->options))
         return 0;
     buf_clear(&p->decoded_key);
-    const int err =
-        avro_message_decode(p->options->avro, key, &p->decoded_key, &p->key_schema, reason);
+    const int err = avro_message_decode(p->options->avro, key, &p->decoded_key, &decoding, reason);
 
+    p->key_schema = decoding.description;
     p->key = buf_slice(&p->decoded_key);
     return err == 0 || err == TG_NOMEM
                ? err
                : tg_wrap(reason, TG_INVALID, "could not decode the Avro key");
 }
 
-/* Sets p->decoded, p->schema, and what decode_key sets. Fails like avro_message_decode. */
+/* Sets p->decoded, p->schema, p->has_hex_strings, and what decode_key sets. Fails like avro_message_decode. */
 static int decode_message(struct json_parser *p, struct slice key, struct slice value,
                           struct tg_errmsg *reason)
 {
     const bool is_tombstone = p->frame.is_tombstone;
+    struct avro_decoding decoding = {0};
 
     buf_clear(&p->decoded);
     int err = is_tombstone
                   ? 0
-                  : avro_message_decode(p->options->avro, value, &p->decoded, &p->schema, reason);
+                  : avro_message_decode(p->options->avro, value, &p->decoded, &decoding, reason);
 
+    p->schema = decoding.description;
+    p->has_hex_strings = decoding.has_hex_strings;
     if (err != 0)
         return err == TG_NOMEM ? err : tg_wrap(reason, err, "could not decode the Avro message");
     if ((err = decode_key(p, key, reason)) != 0)
@@ -576,6 +620,82 @@ static int decode_message(struct json_parser *p, struct slice key, struct slice 
     return buf_reserve(&p->decoded, FLAT_SLACK);
 }
 
+/* Whether the value is or contains the mask. An expression can extract any part. The decoder has bounded
+ * the depth. */
+static bool contains_mask(const struct json_value *value)
+{
+    const struct json_value *part;
+    struct json_iter iter;
+    struct slice name;
+
+    json_iter_init(&iter, value);
+    while (json_iter_member(&iter, &name, &part) || json_iter_element(&iter, &part))
+        if (contains_mask(part))
+            return true;
+    return slice_equal_str(json_value_text(value), AVRO_HEX_STRING_MASK);
+}
+
+/* The name of a VARBINARY column to which the row gives a masked string, or NULL. `row` may be NULL. */
+static const char *find_mask_in_row(const struct json_parser *p, const struct json_value *row)
+{
+    const struct binary_input *inputs = (const void *)p->binary_inputs.data;
+    const struct json_paths *paths = &p->options->jsonpaths;
+
+    for (size_t i = 0; row != NULL && i < p->binary_inputs.len / sizeof *inputs; i++) {
+        const uint32_t field = inputs[i].field;
+        const struct json_value *value = NULL;
+
+        if (paths->count == 0)
+            value = json_value_get(row, p->mapping->fields[field].name);
+        else if (field < paths->count)
+            value = json_path_find(&paths->paths[field], row, NULL);
+        if (value != NULL && contains_mask(value))
+            return inputs[i].column;
+    }
+    return NULL;
+}
+
+/* The same for all rows of a document, which it selects as add_document does. */
+static const char *find_mask(const struct json_parser *p, const struct json_value *root)
+{
+    const struct json_path *path = &p->options->json_root;
+    const bool per_element = is_root_per_element(p->options, root);
+    const struct json_value *element;
+    const char *column = NULL;
+    struct json_iter iter;
+
+    if (p->options->has_json_root && !per_element)
+        root = json_path_find(path, root, NULL);
+    if (root == NULL || json_value_kind(root) != JSON_ARRAY)
+        return find_mask_in_row(p, root);
+    for (json_iter_init(&iter, root); column == NULL && json_iter_element(&iter, &element);)
+        column = find_mask_in_row(p, per_element ? json_path_find(path, element, NULL) : element);
+    return column;
+}
+
+/* Fails with TG_INVALID if a VARBINARY column would take the string "0x41" for one byte. The JSON has
+ * the same text for `bytes`, so this decodes the message again, with such strings masked. */
+static int check_hex_strings(struct json_parser *p, struct slice value, struct tg_errmsg *reason)
+{
+    struct avro_decoding decoding = {.masks_hex_strings = true};
+    struct json_doc *doc = NULL;
+    struct buf masked = BUF_INIT;
+    int err = avro_message_decode(p->options->avro, value, &masked, &decoding, reason);
+
+    if (err == 0)
+        err = json_doc_parse(masked.data, masked.len, NULL, &doc, reason);
+    const char *column = err == 0 ? find_mask(p, json_doc_root(doc)) : NULL;
+
+    json_doc_close(doc);
+    buf_close(&masked);
+    if (column == NULL)
+        return err;
+    return tg_fail(reason, TG_INVALID,
+                   "the binary column `%s` gets an Avro string; use a STRING column, or "
+                   "assign CAST(... AS BINARY) or unhex(...) in COLUMNS",
+                   column);
+}
+
 /* The line of each row is the message as it was sent, by which the error log finds its frame. */
 static int add_avro_message(struct json_parser *p, const uint8_t *frame)
 {
@@ -584,6 +704,8 @@ static int add_avro_message(struct json_parser *p, const uint8_t *frame)
     struct tg_errmsg reason;
     int err = decode_message(p, key, line, &reason);
 
+    if (err == 0 && p->has_hex_strings && p->binary_inputs.len > 0)
+        err = check_hex_strings(p, line, &reason);
     if (err == TG_NOMEM)
         return err;
     if (err != 0)

@@ -10,20 +10,19 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void decode(const struct avro_schema *schema, struct slice datum)
 {
-    const struct json_value *description = NULL;
+    struct avro_decoding decoding = {0};
     struct buf out = BUF_INIT, longer = BUF_INIT;
     struct tg_errmsg msg = {0};
     struct json_doc *doc = NULL;
 
-    if (avro_datum_decode(schema, datum, &out, &description, &msg) == 0) {
+    if (avro_datum_decode(schema, datum, &out, &decoding, &msg) == 0) {
         TG_CHECK(out.len <= AVRO_JSON_BYTES_BASE + datum.len * AVRO_JSON_BYTES_PER_BYTE);
         TG_CHECK(json_doc_parse(out.data, out.len, NULL, &doc, NULL) == 0);
-        TG_CHECK(json_value_kind(json_value_get(description, "type")) == JSON_STRING);
+        TG_CHECK(json_value_kind(json_value_get(decoding.description, "type")) == JSON_STRING);
         buf_append(&longer, datum.data, datum.len);
         buf_append_u8(&longer, 0);
         TG_CHECK(schema->root->kind == AVRO_BYTES ||
-                 avro_datum_decode(schema, buf_slice(&longer), &out, &description, &msg) ==
-                     TG_SYNTAX);
+                 avro_datum_decode(schema, buf_slice(&longer), &out, &decoding, &msg) == TG_SYNTAX);
     } else {
         TG_CHECK(msg.text[0] != '\0');
     }

@@ -189,6 +189,49 @@ def test_values_reach_their_columns(cluster, broker, stub):
     ]
 
 
+@pytest.mark.parametrize("mapping", ["names", "paths", "root", "expressions"])
+def test_a_string_is_not_read_as_hexadecimal(cluster, broker, stub, mapping):
+    c = cluster(1, 1)
+    row = record("Row", k="int", v="string", b=["bytes", "string"])
+    rows_sent = [(1, "0x41", 0, b"A"), (2, "", 1, "0x41"), (3, "", 1, "\\x41"), (4, "", 0, b"0x41")]
+    props, clauses = {}, ""
+    if mapping == "paths":
+        row = record("Row", id="int", b="string", inner=record("Inner", x=["bytes", "string"]))
+        props = {"jsonpaths": '["$.id", "$.b", "$.inner.x"]'}
+    elif mapping == "root":
+        row = record("Rows", rows={"type": "array", "items": row})
+        rows_sent = [(1, *values, 0) for values in rows_sent]
+        props = {"json_root": "$.rows", "strip_outer_array": "true"}
+    elif mapping == "expressions":
+        row = record("Row", k="int", v="string", o=record("Inner", x=["bytes", "string"]))
+        clauses = "COLUMNS (k, v, o, b = get_json_string(o, '$.x'), text = CAST(v AS BINARY))"
+    stub.add(1, row)
+    broker.produce("t", [message(1, *values) for values in rows_sent])
+    columns = "k INT, v STRING, b BLOB" + (", text BLOB" if clauses else "")
+    job = start(c, broker, stub, columns, clauses, rejected_table="bad", **props)
+    job.wait("the batch commits", lambda row: row["Statistic"]["totalRows"] == 4)
+    stored = rows(c, "SELECT v, hex(b) FROM d.t ORDER BY k", 2)
+    assert stored == [["0x41", "41"], ["", "30783431"]]
+    for (reason,) in rows(c, "SELECT reason FROM d.bad", 2):
+        assert "the binary column `b` gets an Avro string" in reason
+    if clauses:
+        query = "SELECT hex(text), hex(unhex(substr(v, 3))) FROM d.t WHERE k = 1"
+        assert c.sql(query)["data"] == [["30783431", "41"]]
+
+
+def test_a_large_response_of_another_server_is_lag(cluster, broker, stub):
+    c = cluster(1, 1)
+    page = {"title": "schema", "api": {"schema": "a"}, "schema": {}, "text": "x" * 5_000_000}
+    stub.responses["/schemas/ids/1"] = page
+    broker.produce("t", [message(1, 1, "a")])
+    job = start(c, broker, stub, rejected_table="bad")
+    row = job.wait(
+        "the lookup ends",
+        lambda row: "has no schema" in row["OtherMsg"] or row["Statistic"]["errorRows"],
+    )
+    assert row["Statistic"]["errorRows"] == 0
+
+
 @pytest.mark.long
 def test_a_registry_that_is_down_is_lag(cluster, broker, stub):
     c = cluster(1, 1)

@@ -305,3 +305,13 @@ def test_tls_and_login(cluster, kafka, tmp_path):
         job.resume_with({PREFIX + "basic.auth.user.info": "ann:secret"})
         job.wait_keys([1])
         assert "has no schema 256" in select(c, "SELECT reason FROM d.bad", 1)[0][0]
+
+
+def test_a_context_is_part_of_the_address(cluster, kafka, registry):
+    """Each context numbers its own schemas, so the default context has another one with this id."""
+    registry.serializer("other", record("Row", other="int"))({"other": 1})
+    value = registry.serializer(":.staging:staged", record("Row", k="int"))({"k": 7})
+    assert value[:5] == b"\0\0\0\0\1"
+    produce(kafka, "staged", [(None, value)])
+    registry.url += "/contexts/.staging"
+    start(cluster(1, 1), kafka, registry, "staged", "k INT").wait_keys([7])

@@ -75,6 +75,34 @@ static int classify_not_found(struct lookup *l, const char *codes)
                                 t->status);
 }
 
+static int fail_without_schema(struct lookup *l)
+{
+    return tg_fail(l->msg, TG_UNREACHABLE, "the response has no schema; check " REGISTRY_URL);
+}
+
+/* Whether the text, which may be cut off, is a JSON object whose member "schema" is a string. */
+static bool begins_schema(struct slice text)
+{
+    const char *const name = "\"schema\"";
+    const uint8_t *at = text.data, *end = text.data + text.len, *found;
+    struct json_scan scan;
+    size_t used = 0;
+
+    json_scan_init(&scan);
+    while ((found = memmem(at, (size_t)(end - at), name, strlen(name))) != NULL) {
+        const uint8_t *next = found + strlen(name);
+        bool has_colon = false;
+
+        if (json_scan_feed(&scan, at, (size_t)(next - at), &used) != TG_INCOMPLETE)
+            return false;
+        for (at = next; next < end && (*next == ':' || *next <= ' '); next++)
+            has_colon |= *next == ':';
+        if (scan.depth == 1 && !scan.in_string && has_colon && next < end && *next == '"')
+            return true;
+    }
+    return false;
+}
+
 /* Leaves the response in the transfer's body. */
 static int download(struct lookup *l, const char *url)
 {
@@ -95,12 +123,15 @@ static int download(struct lookup *l, const char *url)
             .limit_ms = (uint32_t)MIN(l->deadline_ms - now, REQUEST_MS)};
 
         if ((err = transfer_start(t, &request, l->msg)) == 0)
-            err = transfer_wait(t, l->bytes_left + 1, l->msg);
+            err = transfer_wait(t, RESPONSES_BYTES_MAX + 1, l->msg);
         else if (t->status != 0 && (err == TG_INVALID || err == TG_CONFLICT))
             err = TG_UNREACHABLE; /* another server has responded, such as a proxy */
     } while (transfer_retry(t, err));
     if (err == 0 && t->body.len > l->bytes_left)
-        return tg_fail(l->msg, TG_UNSUPPORTED, "it has more than %d bytes", AVRO_SCHEMA_BYTES_MAX);
+        return begins_schema(buf_slice(&t->body))
+                   ? tg_fail(l->msg, TG_UNSUPPORTED, "it has more than %d bytes",
+                             AVRO_SCHEMA_BYTES_MAX)
+                   : fail_without_schema(l);
     l->bytes_left -= err == 0 ? t->body.len : 0;
     return err;
 }
@@ -136,7 +167,7 @@ static int add_schema(struct lookup *l, struct buf url, const char *missing_code
     const struct slice text = json_value_text(json_value_get(response, "schema"));
     const struct slice type = json_value_text(json_value_get(response, "schemaType"));
     if (text.len == 0)
-        return tg_fail(l->msg, TG_UNREACHABLE, "the response has no schema; check " REGISTRY_URL);
+        return fail_without_schema(l);
     if (type.len > 0 && !slice_equal_str(type, "AVRO"))
         return tg_fail(l->msg, TG_UNSUPPORTED, "it is not Avro, but %s",
                        slice_equal_str(type, "PROTOBUF") ? "Protobuf"

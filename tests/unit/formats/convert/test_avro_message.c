@@ -54,7 +54,7 @@ static int compile(const char *texts, struct avro_schema **schema, struct tg_err
 /* Sets `result` to the JSON or the error, and `described` to the description. */
 static int decode(const char *texts, struct slice datum)
 {
-    const struct json_value *description = NULL;
+    struct avro_decoding decoding = {0};
     struct avro_schema *schema = NULL;
     struct tg_errmsg msg = {0};
     int err = compile(texts, &schema, &msg);
@@ -62,9 +62,9 @@ static int decode(const char *texts, struct slice datum)
     buf_clear(&result);
     buf_clear(&described);
     if (err == 0)
-        err = avro_datum_decode(schema, datum, &result, &description, &msg);
+        err = avro_datum_decode(schema, datum, &result, &decoding, &msg);
     if (err == 0) {
-        json_value_print(description, &described);
+        json_value_print(decoding.description, &described);
     } else {
         buf_clear(&result);
         buf_append_str(&result, msg.text);
@@ -441,7 +441,7 @@ static void test_wire_format(void **state)
                  {"{\"k\":1}", 7, TG_SYNTAX, "does not begin"}};
     struct avro_schemas schemas = {0};
     struct avro_schema *schema = NULL;
-    const struct json_value *description = NULL;
+    struct avro_decoding decoding = {0};
 
     (void)state;
     assert_int_equal(compile("'int'", &schema, NULL), 0);
@@ -452,7 +452,7 @@ static void test_wire_format(void **state)
 
         buf_clear(&result);
         const int err = avro_message_decode(&schemas, slice_of(CASES[i].bytes, CASES[i].len),
-                                            &result, &description, &msg);
+                                            &result, &decoding, &msg);
         buf_append_str(&result, msg.text);
         check_error(err, CASES[i].err, CASES[i].part);
     }
