@@ -327,17 +327,21 @@ static int parse_offset(const struct job *job, const char *text, struct job_curs
     return 0;
 }
 
-/* Afterwards the status offers no statement that removes the rows from before the job's latest snapshot. */
+/* Afterwards the status offers no statement that removes the rows from before the job's latest snapshot.
+ * For later snapshots, see may_enter_snapshot_midway() in apply/jobs.c. */
 static void forget_snapshot_start(struct job *job)
 {
-    if (job->summary.snapshot.time_ms != 0)
+    if (job->summary.oldest_event_ms != 0)
         job->summary.snapshot.offset = SNAPSHOT_OFFSET_UNKNOWN;
 }
 
-/* Even OFFSET_BEGINNING skips messages, if they have expired. */
-static bool may_skip_messages(const struct job_cursor *old, const struct job_cursor *cursor)
+/* Even OFFSET_BEGINNING skips messages, if they have expired. An offset before the snapshot may be
+ * for a topic that was recreated. */
+static bool may_skip_messages(const struct job *job, const struct job_cursor *old,
+                              const struct job_cursor *cursor)
 {
-    return cursor->offset < 0 || cursor->offset > old->offset;
+    return cursor->offset < 0 || cursor->offset > old->offset ||
+           cursor->offset < job->summary.snapshot.offset;
 }
 
 static int set_cursors(struct job *job, const char *partitions, const char *offsets,
@@ -360,7 +364,7 @@ static int set_cursors(struct job *job, const char *partitions, const char *offs
             return tg_fail(msg, TG_INVALID, "kafka_partitions lists %d twice", cursor.partition);
         listed[partition] = true;
         const struct job_cursor *old = job_find_cursor(job, cursor.partition);
-        if (old != NULL && may_skip_messages(old, &cursor)) /* which may be of the snapshot */
+        if (old != NULL && may_skip_messages(job, old, &cursor)) /* which may be of the snapshot */
             forget_snapshot_start(job);
         if (old != NULL)
             cursor.floor = job_floor_after(old);
@@ -380,6 +384,8 @@ static int set_positions(const struct properties *given, struct job *job, struct
 {
     const char *topic = properties_get(given, "kafka_topic");
     const char *old_topic = properties_get(&job->source, "kafka_topic");
+    const char *brokers = properties_get(given, "kafka_broker_list");
+    const char *old_brokers = properties_get(&job->source, "kafka_broker_list");
     const char *partitions = properties_get(given, "kafka_partitions");
     const char *offsets = properties_get(given, "kafka_offsets");
     const char *start = properties_get(given, "property.kafka_default_offsets");
@@ -395,6 +401,8 @@ static int set_positions(const struct properties *given, struct job *job, struct
         job->fixed_partitions = partitions != NULL;
         forget_snapshot_start(job); /* its offset is in the old topic */
     }
+    if (brokers != NULL && old_brokers != NULL && strcmp(brokers, old_brokers) != 0)
+        forget_snapshot_start(job); /* its offset may be in another cluster */
     if (job->cursor_count > 0 && (partitions != NULL) != (offsets != NULL || start != NULL))
         return tg_fail(
             msg, TG_INVALID,

@@ -806,19 +806,50 @@ static void record_losses(const struct state *state, struct job *job,
     job->lossy_us = state->timestamp_us;
 }
 
-/* Adds the summary of a batch to that of its job. Call it before the batch's rows are counted.
+/* Whether the job has yet to read a message after some that it did not read: because its offset was
+ * set, or because they had expired. Only for a job that keeps sequence values. */
+static bool follows_gap(const struct job_cursor *cursor)
+{
+    return cursor->sequence == 0 && cursor->offset != 0 &&
+           (cursor->offset < 0 || cursor->offset > cursor->floor.offset);
+}
+
+/* Whether the job may have skipped earlier events of the batch's snapshot.
+ *
+ * A job with sequence values merges its partitions until each has delivered a message. So it meets
+ * any snapshot that a gap has cut while a cursor still follows that gap. Another job cannot tell when
+ * it has passed a gap, and stays in doubt until one batch has both a snapshot and an earlier event. */
+static bool may_enter_snapshot_midway(const struct job *job, const struct job_batch *batch)
+{
+    bool has_sequence = false, has_gap = false;
+
+    if (job->cursor_count == 1 && message_summary_has_new_snapshot(&batch->summary))
+        return false;
+    for (uint32_t i = 0; i < batch->range_count; i++)
+        has_sequence |= batch->ranges[i].sequence != 0;
+    if (!has_sequence)
+        return job->summary.snapshot.offset == SNAPSHOT_OFFSET_UNKNOWN;
+    for (uint32_t i = 0; i < job->cursor_count; i++)
+        has_gap |= follows_gap(&job->cursors[i]);
+    return has_gap;
+}
+
+/* Adds the summary of a batch to that of its job. Call it before the batch changes the job otherwise.
  *
  * Rows that the job loaded before feature level 4 count as older than any snapshot. If a snapshot
  * follows them directly, some of them may be part of it, so its start is unknown. */
-static void add_summary(struct job *job, const struct message_summary *summary)
+static void add_summary(struct job *job, const struct job_batch *batch)
 {
     const bool has_unsummarized_rows = job->summary.oldest_event_ms == 0 && job->counts.loaded > 0;
+    struct message_summary summary = batch->summary;
 
-    message_summary_add(&job->summary, summary);
-    if (!has_unsummarized_rows || summary->oldest_event_ms == 0)
+    if (summary.snapshot.time_ms != 0 && may_enter_snapshot_midway(job, batch))
+        summary.snapshot.offset = SNAPSHOT_OFFSET_UNKNOWN;
+    message_summary_add(&job->summary, &summary);
+    if (!has_unsummarized_rows || summary.oldest_event_ms == 0)
         return;
     job->summary.oldest_event_ms = 1;
-    if (summary->snapshot.time_ms == summary->oldest_event_ms)
+    if (summary.snapshot.time_ms == summary.oldest_event_ms)
         job->summary.snapshot.offset = SNAPSHOT_OFFSET_UNKNOWN;
 }
 
@@ -826,6 +857,7 @@ void job_add_batch(struct state *state, const struct job_batch *batch, version_t
 {
     struct job *job = jobs_find_running(state, batch);
 
+    add_summary(job, batch);
     for (uint32_t i = 0; i < batch->range_count; i++) {
         struct job_cursor *cursor = job_find_cursor(job, batch->ranges[i].partition);
         /* A cursor that does not move keeps its fingerprints, which a probe may have found since the
@@ -840,7 +872,6 @@ void job_add_batch(struct state *state, const struct job_batch *batch, version_t
     if (version != 0)
         job->last_version = version;
     record_losses(state, job, &batch->counts);
-    add_summary(job, &batch->summary);
     job->batches++;
     job_counts_add(&job->counts, &batch->counts);
     keep_error_url(job, batch);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How the leader keeps change events in order when a topic has several partitions. */
+#include "coordinator/machine/apply/jobs.h"
 #include "tests/unit/coordinator/leader/job/job_fixture.h"
 
 #define ENVELOPE   "PROPERTIES ('envelope' = 'debezium', 'desired_concurrent_number' = '2')"
@@ -122,6 +123,82 @@ static void test_new_offset_keeps_the_sequence_as_a_floor(void **state)
     }
 }
 
+/* Commits a batch of one change event. `snapshot` is 0 unless the event is part of one. */
+static void read_event(int32_t partition, int64_t time_ms, uint64_t snapshot)
+{
+    struct job_range range = job_range_at(job_find_cursor(job(), partition));
+    struct job_batch batch = {
+        .job = job()->id, .generation = job()->generation, .range_count = 1, .ranges = &range};
+
+    message_summary_add_event(&batch.summary, time_ms, range.to++, snapshot);
+    if (job()->targets[0].table != coordinator_scene_table(&f.scene, "t")->id)
+        range.sequence = time_ms;
+    job_add_batch(fake_consensus_state(f.scene.fake), &batch, 0);
+}
+
+static void alter_source(const char *properties)
+{
+    char statement[256];
+
+    snprintf(statement, sizeof statement, ALTER "FROM KAFKA (%s)", properties);
+    sql("PAUSE ROUTINE LOAD FOR j");
+    sql(statement);
+    sql("RESUME ROUTINE LOAD FOR j");
+}
+
+static bool knows_snapshot_start(void)
+{
+    assert_true(message_summary_has_new_snapshot(&job()->summary));
+    return job()->summary.snapshot.offset != SNAPSHOT_OFFSET_UNKNOWN;
+}
+
+static void test_snapshot_that_a_gap_may_have_cut(void **state)
+{
+    (void)state;
+    create_sequenced_table();
+    sql(SEQUENCED KAFKA(""));
+    probe(2);
+    read_event(0, 10, 0);
+    read_event(0, 20, 1);
+    assert_true(knows_snapshot_start()); /* although a partition is empty */
+    alter_source("'kafka_partitions' = '1', 'kafka_offsets' = '5'");
+    read_event(0, 30, 0);
+    read_event(0, 40, 2);
+    read_event(1, 50, 0);
+    assert_false(knows_snapshot_start());
+    read_event(0, 60, 3);
+    assert_true(knows_snapshot_start());
+}
+
+static void test_gap_before_a_snapshot_without_a_sequence_column(void **state)
+{
+    (void)state;
+    sql(CREATE ENVELOPE KAFKA(FIRST_ONLY));
+    read_event(0, 10, 0);
+    alter_source("'kafka_partitions' = '0', 'kafka_offsets' = '5'");
+    read_event(0, 20, 1);
+    assert_false(knows_snapshot_start());
+}
+
+static void test_offset_of_a_snapshot_belongs_to_one_log(void **state)
+{
+    (void)state;
+    const char *changes[] = {"'kafka_broker_list' = 'other:1'",
+                             "'kafka_partitions' = '0', 'kafka_offsets' = '0'"};
+
+    for (size_t i = 0; i < 2; i++) {
+        sql(CREATE ENVELOPE KAFKA(FIRST_ONLY));
+        read_event(0, 10, 0);
+        read_event(0, 20, 1);
+        alter_source(
+            "'kafka_broker_list' = 'k:1', 'kafka_partitions' = '0', 'kafka_offsets' = '1'");
+        assert_true(knows_snapshot_start());
+        alter_source(changes[i]);
+        assert_false(knows_snapshot_start());
+        sql("STOP ROUTINE LOAD FOR j");
+    }
+}
+
 static void test_level_3_gets_no_new_field(void **state)
 {
     (void)state;
@@ -159,6 +236,11 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_sequenced_job_reads_all_partitions, setup, teardown),
         cmocka_unit_test_setup_teardown(test_new_offset_keeps_the_sequence_as_a_floor, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_snapshot_that_a_gap_may_have_cut, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_gap_before_a_snapshot_without_a_sequence_column, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_offset_of_a_snapshot_belongs_to_one_log, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_level_3_gets_no_new_field, setup, teardown),
         cmocka_unit_test_setup_teardown(test_syntax_of_metadata, setup, teardown),
