@@ -26,6 +26,7 @@ enum {
     EXTENDED_MS = 60000, /* the longest extended batch */
     EXTENDED_IDLE_MS = 10000, /* without a message, after which it ends */
     MEMORY_POLL_MS = 10,
+    PRODUCER_BATCH_BYTES = 1024 * 1024, /* the default of Kafka's message.max.bytes */
     BACKLOG_MESSAGES =
         100000 /* enough to commit on reaching the end, before the interval is over */
 };
@@ -55,7 +56,7 @@ struct batch {
     uint64_t began_ms;
     uint64_t load_started_ms;
     struct memory_budget *memory;
-    size_t charged;      /* KAFKA_PREFETCH_BYTES or 0 */
+    size_t charged;      /* for fetching ahead */
     uint64_t backlog_ms; /* when it last had a backlog */
     uint64_t messages;
     int64_t step;                   /* how many offsets a probe's search steps back at most */
@@ -111,10 +112,36 @@ static bool charge(struct batch *b, size_t bytes)
 }
 
 /* Returns early if the task is stopped. */
-static void wait_for_memory(struct batch *b)
+static void wait_for_memory(struct batch *b, size_t bytes)
 {
-    while (!charge(b, KAFKA_PREFETCH_BYTES) && !atomic_load(&b->task->stop))
+    while (!charge(b, bytes) && !atomic_load(&b->task->stop))
         nanosleep(&(struct timespec){.tv_nsec = MEMORY_POLL_MS * 1000000L}, NULL);
+}
+
+/* An estimate of the most that a load fetches ahead. In a merge, each partition has a queue, which takes a
+ * whole batch of a producer however low its limit is. */
+static size_t prefetch_bytes(const struct msg_task *order)
+{
+    return KAFKA_PREFETCH_BYTES +
+           (order->merges ? (size_t)order->cursor_count * PRODUCER_BATCH_BYTES : 0);
+}
+
+/* Fails if the task would wait for its memory forever. */
+static int check_memory(const struct task *task, const struct memory_budget *prefetch,
+                        struct tg_errmsg *msg)
+{
+    const size_t bytes = prefetch_bytes(&task->order);
+    const uint64_t limit = memory_budget_limit_leaving(prefetch, 1);
+
+    if (bytes <= limit)
+        return 0;
+    tg_fail(msg, TG_TOO_LARGE,
+            "reading its %u partitions in the order of their timestamps needs %zu MiB, and Routine "
+            "Loads may use %" PRIu64
+            " MiB; raise memory_bytes of the participants to at least %zum, "
+            "then resume",
+            task->order.cursor_count, bytes >> 20, limit >> 20, 5 * (bytes >> 20));
+    return kafka_task_error(task, TG_TOO_LARGE, msg);
 }
 
 /* ---- detecting a replaced log ---- */
@@ -344,7 +371,7 @@ void kafka_batch_find_fingerprints(struct kafka_client *client, struct memory_bu
                                                          .reached_end = range->from == range->to};
     }
     if (is_searching(b)) {
-        wait_for_memory(b);
+        wait_for_memory(b, KAFKA_PREFETCH_BYTES);
         kafka_fetch_open(&b->fetch, client);
         for (unsigned round = 0; err == 0 && is_searching(b); round++) {
             b->step = INT64_C(1) << MIN(round / 2, 62);
@@ -657,7 +684,7 @@ static int load_batch(struct kafka_client *client, struct memory_budget *prefetc
     b->memory = prefetch;
     if (client->registry != NULL)
         schema_registry_begin(client->registry, &task->stop);
-    wait_for_memory(b);
+    wait_for_memory(b, prefetch_bytes(&task->order));
     b->began_ms = b->message_ms = b->backlog_ms = now_ms();
     kafka_fetch_open(&b->fetch, client);
     b->merge = task->order.merges ? kafka_merge_open(client, task) : NULL;
@@ -700,6 +727,8 @@ int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch
                                         properties_get(headers, "metadata_fields"), msg);
 
     task->options.fills_sequence = task->order.fills_sequence;
+    if (err == 0)
+        err = check_memory(task, prefetch, msg);
     if (err == 0)
         err = load_until_fatal(client, prefetch, task, false, msg);
     return err == TG_DATA_QUALITY && task->lacks_row

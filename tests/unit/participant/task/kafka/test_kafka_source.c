@@ -312,6 +312,28 @@ static void test_batch_fails_if_the_topic_has_grown(void **state)
     msg_task_reply_close(&task.reply);
 }
 
+static void test_merge_is_charged_for_each_partition(void **state)
+{
+    (void)state;
+    struct job_cursor cursors[48];
+
+    task.order.merges = true;
+    run(TASK_LOAD, at(0), NULL);
+    assert_int_equal(atomic_load(&memory.peak), KAFKA_PREFETCH_BYTES + 1024 * 1024);
+
+    for (int32_t i = 0; i < 48; i++)
+        cursors[i] = (struct job_cursor){.partition = i};
+    task.order.cursors = cursors;
+    task.order.cursor_count = 48;
+    task.reply = (struct msg_task_reply){0};
+    task_run(&task, &source);
+    task.order.cursors = NULL;
+    task.order.cursor_count = 0;
+    assert_int_equal(task.reply.outcome, TASK_FAILED);
+    assert_non_null(strstr(task.reply.error, "memory_bytes of the participants to at least 320m"));
+    msg_task_reply_close(&task.reply);
+}
+
 /* Accepts a connection, never responds, and stops the task. */
 static void *stop_on_connection(void *socket)
 {
@@ -375,6 +397,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_only_a_backlog_is_charged, setup, teardown),
         cmocka_unit_test_setup_teardown(test_errors_skip_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_merge_is_charged_for_each_partition, setup, teardown),
         cmocka_unit_test_setup_teardown(test_sequence_never_falls, setup, teardown),
         cmocka_unit_test_setup_teardown(test_job_pauses_at_a_time_that_cannot_be_ordered, setup,
                                         teardown),
