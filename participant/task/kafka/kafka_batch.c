@@ -460,10 +460,9 @@ static int take_in_sequence(struct batch *b, struct partition_state *p,
     if (time_ms == 0 && p->range->to == p->range->from)
         return tg_fail(
             msg, TG_CONFLICT,
-            "the message at offset %" PRId64 " of partition %d cannot be ordered: its "
-            "timestamp %" PRId64 " is missing or over an hour ahead of this node's clock; "
-            "correct the clock, or set the topic's message.timestamp.type=LogAppendTime; "
-            "to skip the message, " REPOSITION,
+            "offset %" PRId64 " of partition %d cannot be ordered: its timestamp %" PRId64
+            " is missing or over an hour ahead; correct the clocks, or skip the message with "
+            "ALTER ROUTINE LOAD; see docs/guide/debezium.md",
             message->offset, message->partition, rd_kafka_message_timestamp(message, NULL));
     if (time_ms == 0) {
         b->is_full = true;

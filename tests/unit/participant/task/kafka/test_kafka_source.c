@@ -287,6 +287,17 @@ static void test_job_pauses_at_a_time_that_cannot_be_ordered(void **state)
     assert_int_equal(run(TASK_LOAD, cursor, NULL).offset, 3 * MESSAGES);
 }
 
+static void test_longest_topic_name_leaves_room_for_the_remedy(void **state)
+{
+    (void)state;
+    char topic[250] = {0};
+
+    memset(topic, 't', sizeof topic - 1);
+    create_topic(topic, INT64_C(9000000000000));
+    task.order.fills_sequence = true;
+    run(TASK_LOAD, at(0), "ALTER ROUTINE LOAD; see docs/guide/debezium.md");
+}
+
 static void test_batch_fails_if_the_topic_has_grown(void **state)
 {
     (void)state;
@@ -398,6 +409,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_only_a_backlog_is_charged, setup, teardown),
         cmocka_unit_test_setup_teardown(test_errors_skip_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_merge_is_charged_for_each_partition, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_longest_topic_name_leaves_room_for_the_remedy, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_sequence_never_falls, setup, teardown),
         cmocka_unit_test_setup_teardown(test_job_pauses_at_a_time_that_cannot_be_ordered, setup,
                                         teardown),
