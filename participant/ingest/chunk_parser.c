@@ -14,6 +14,7 @@
 #include "formats/convert/arrow_rows.h"
 #include "formats/convert/json_parser.h"
 #include "formats/text/csv_splitter.h"
+#include "formats/text/frame.h"
 #include "participant/ingest/load_task.h"
 
 enum {
@@ -24,6 +25,8 @@ enum {
     CHUNK_BYTES_MIN = 1024
 };
 
+enum { KEY_COPIES_BYTES_MAX = 64 * 1024 * 1024 };
+
 struct lane {
     struct csv_splitter *csv; /* exactly one of the readers is set */
     struct json_parser *json;
@@ -31,6 +34,7 @@ struct lane {
     struct row_mapping own_mapping; /* unless the load's is used */
     struct row_converter converter;
     struct field_rows rows;
+    const struct slice *excess_key_copy; /* in rows.lines, if the batch has failed for that */
     bool final;
     struct load_task task;
     struct lane *next;
@@ -141,6 +145,26 @@ static void measure(struct chunk_parser *p, struct lane *lane)
     p->oversized |= bytes > LANE_BYTES_MAX;
 }
 
+/* Each row of a message gets a copy of the message's key. Returns the row at which the further copies in
+ * a batch exceed KEY_COPIES_BYTES_MAX, or NULL. */
+static const struct slice *find_excess_key_copy(const struct field_rows *rows)
+{
+    const uint8_t *frame = rows->frames;
+    uint64_t bytes = 0;
+
+    for (uint32_t row = 0; frame != NULL && row < rows->rows; row++) {
+        const uint8_t *previous = frame;
+
+        while (rows->lines[row].data > frame + frame_bytes(frame))
+            frame += frame_bytes(frame);
+        if (row > 0 && frame == previous)
+            bytes += frame_header_at(frame).key_bytes;
+        if (bytes > KEY_COPIES_BYTES_MAX)
+            return &rows->lines[row];
+    }
+    return NULL;
+}
+
 /* May run on a helper. */
 static int parse_batch(void *data)
 {
@@ -149,10 +173,28 @@ static int parse_batch(void *data)
               : lane->arrow != NULL ? arrow_rows_split(lane->arrow, lane->final, &lane->rows)
                                     : json_parser_split(lane->json, lane->final, &lane->rows);
 
+    lane->excess_key_copy = err == 0 && lane->converter.mapping->extra_count > 0
+                                ? find_excess_key_copy(&lane->rows)
+                                : NULL;
+    if (lane->excess_key_copy != NULL)
+        return TG_DATA_QUALITY;
     return err != 0 ? err : row_converter_convert(&lane->converter, &lane->rows);
 }
 
 /* ---- Consuming batches ---- */
+
+/* Makes the message a fatal frame, so that the job first loads the messages before it. */
+static int fail_key_copies(const struct chunk_parser_options *o, const struct lane *lane)
+{
+    struct error_log *log = o->tally->log;
+
+    log->frames = log->frame = lane->rows.frames;
+    error_log_fail(log,
+                   "the message's key is too large to be copied into so many rows; set the job's "
+                   "offset after the message, or remove KEY from INCLUDE METADATA",
+                   *lane->excess_key_copy);
+    return tg_fail(o->msg, TG_DATA_QUALITY, DORIS_DATA_QUALITY "%s", log->fatal.text);
+}
 
 static int consume_chunk(struct chunk_parser *p, struct lane *lane)
 {
@@ -162,6 +204,8 @@ static int consume_chunk(struct chunk_parser *p, struct lane *lane)
     for (int err = load_task_wait(&lane->task);; err = parse_batch(lane)) {
         struct row_batch batch;
 
+        if (lane->excess_key_copy != NULL)
+            return fail_key_copies(o, lane);
         if (err == 0)
             err = row_converter_finish(&lane->converter, &lane->rows, &batch);
         if (err != 0 && program != NULL && expr_program_error(program, o->msg) != 0)

@@ -189,6 +189,16 @@ def test_plain_job_keeps_the_newest_message(c, broker):
     job.control("STOP")
 
 
+def test_large_key_of_many_rows(c, broker):
+    fill(broker, "copies", 1, [(0, "a", "1", 1000), (0, "k" * 700_000, "2\n" * 8000, 1000)])
+    c.create_table("copies", "n INT, k STRING")
+    job = Job(c, broker.address, "copies", "INCLUDE METADATA (KEY AS k)", max_batch_rows=2)
+    row = job.wait_paused("partition 0, offset 1: the message's key is too large")
+    assert "remove KEY from INCLUDE METADATA" in row["ReasonOfStateChanged"]
+    assert select(c, "SELECT * FROM d.copies") == [[1, "a"]]
+    job.control("STOP")
+
+
 def test_example_of_the_guide(c, broker):
     fill(broker, "sensors", 1, [(0, "roof", '{"celsius": 21.5}', 1_700_000_000_999)])
     guide = (tide.SOURCE / "docs/guide/routine-load.md").read_text()
