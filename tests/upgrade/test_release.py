@@ -17,6 +17,7 @@ import pymysql
 import background
 import routine_load
 import tide
+from change_stream import ChangeStream, create_table
 from features import MODELS, Features
 from lake_features import LakeFeatures
 from mysql_client import connect, query
@@ -347,6 +348,37 @@ def test_jobs_on_a_new_participant_report_to_an_old_leader(release, cluster, s3,
     show = "SHOW LOAD FROM d"
     tide.wait_until("the Broker Load ends", lambda: "FINISHED" in c.sql(show)["data"][0])
     assert sorted(k for k, _ in c.scan("fetched")) == ["1", "2", "3"]
+
+
+def test_debezium_job_on_two_partitions_without_a_sequence_column(release, cluster, broker):
+    """A new job of this kind would pause."""
+    c = cluster(1, 1, programs=release)
+    r, stream = tide.seeded_random(), ChangeStream(2)
+    broker.create_topic("changes", 2)
+    c.sql("CREATE DATABASE d")
+    create_table(c, "changes", has_sequence=False)
+    job = routine_load.Job(c, broker.address, "changes", envelope="debezium")
+
+    def write():
+        sent = len(stream.records)
+        stream.write_randomly(r, keys=30, count=100)
+        broker.produce_records("changes", stream.records[sent:])
+
+    write()
+    stream.check(job)
+    for node in c.participants + c.coordinators:
+        node.stop()
+        write()
+        node.programs = tide.BIN
+        node.start()
+        c.wait_healthy()
+        stream.check(job)
+    tide.wait_until("the level rises", lambda: c.leader().metric("tidegate_feature_level") == LEVEL)
+    job.control("PAUSE")  # so that a probe at the new level precedes the last events
+    write()
+    job.control("RESUME")
+    stream.check(job)
+    assert job.show()["State"] == "RUNNING"
 
 
 def upgrade_at_once(c):
