@@ -59,11 +59,17 @@ static void print_table(const char *db, const char *table, uint64_t rows, uint64
 
 static void print_offsets(const struct json_value *routine_loads)
 {
-    JSON_FOR_EACH (job, routine_loads)
+    JSON_FOR_EACH (job, routine_loads) {
+        const char *sequences = backup_text(job, "kafka_sequences");
+
         printf("Routine Load %s continues from \"kafka_topic\" = \"%s\", \"kafka_partitions\" = "
-               "\"%s\", \"kafka_offsets\" = \"%s\"\n",
+               "\"%s\", \"kafka_offsets\" = \"%s\"",
                backup_text(job, "name"), backup_text(job, "kafka_topic"),
                backup_text(job, "kafka_partitions"), backup_text(job, "kafka_offsets"));
+        if (sequences[0] != '\0')
+            printf(", \"kafka_sequences\" = \"%s\"", sequences);
+        putchar('\n');
+    }
 }
 
 static void print_unfinished(const struct json_value *database, bool with_name)

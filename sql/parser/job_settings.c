@@ -280,8 +280,9 @@ static int check_headers(enum job_kind kind, const struct properties *headers,
 
 /* ---- Kafka partitions and offsets ---- */
 
-#define POSITIONS \
-    "kafka_partitions kafka_offsets kafka_default_offsets property.kafka_default_offsets"
+#define POSITIONS                                                           \
+    "kafka_partitions kafka_offsets kafka_sequences kafka_default_offsets " \
+    "property.kafka_default_offsets"
 
 /* Takes the next item of a comma-separated list; *list becomes NULL after the last. */
 static const char *take_item(const char **list, char item[ITEM_BYTES])
@@ -380,6 +381,34 @@ static int set_cursors(struct job *job, const char *partitions, const char *offs
     return 0;
 }
 
+/* Takes the sequence value of the message before each offset, as a backup has them. The cursors must be set. */
+static int set_floors(struct job *job, const char *partitions, const char *sequences,
+                      struct tg_errmsg *msg)
+{
+    while (partitions != NULL && sequences != NULL) {
+        char item[ITEM_BYTES];
+        uint64_t partition = 0, sequence = 0;
+
+        if (parse_number("kafka_partitions", take_item(&partitions, item), 0, JOB_CURSORS_MAX - 1,
+                         &partition, msg) != 0 ||
+            parse_number("kafka_sequences", take_item(&sequences, item), 0, INT64_MAX, &sequence,
+                         msg) != 0)
+            return TG_INVALID;
+        struct job_cursor *cursor = job_find_cursor(job, (int32_t)partition);
+        if (sequence != 0 && cursor->offset <= 0)
+            return tg_fail(msg, TG_INVALID,
+                           "partition %d has a value in kafka_sequences, so give it an offset "
+                           "above 0 in kafka_offsets",
+                           cursor->partition);
+        if (sequence != 0)
+            cursor->floor = (struct job_floor){cursor->offset - 1, (int64_t)sequence};
+    }
+    if (partitions != NULL || sequences != NULL)
+        return tg_fail(msg, TG_INVALID,
+                       "kafka_sequences needs one value for each of kafka_partitions");
+    return 0;
+}
+
 static int set_positions(const struct properties *given, struct job *job, struct tg_errmsg *msg)
 {
     const char *topic = properties_get(given, "kafka_topic");
@@ -388,6 +417,7 @@ static int set_positions(const struct properties *given, struct job *job, struct
     const char *old_brokers = properties_get(&job->source, "kafka_broker_list");
     const char *partitions = properties_get(given, "kafka_partitions");
     const char *offsets = properties_get(given, "kafka_offsets");
+    const char *sequences = properties_get(given, "kafka_sequences");
     const char *start = properties_get(given, "property.kafka_default_offsets");
 
     start = start != NULL ? start : properties_get(given, "kafka_default_offsets");
@@ -408,7 +438,9 @@ static int set_positions(const struct properties *given, struct job *job, struct
             msg, TG_INVALID,
             "to change the offsets of a job, give both kafka_partitions and kafka_offsets");
     int err = start != NULL ? parse_offset(job, start, &job->start, msg) : 0;
-    return err != 0 ? err : set_cursors(job, partitions, offsets, msg);
+    if (err == 0)
+        err = set_cursors(job, partitions, offsets, msg);
+    return err == 0 && sequences != NULL ? set_floors(job, partitions, sequences, msg) : err;
 }
 
 /* ---- The whole job ---- */

@@ -112,6 +112,29 @@ def test_later_offset_wins_within_a_partition(c, broker):
 
 
 @pytest.mark.long
+def test_later_offset_wins_after_a_restore(cluster, broker, tmp_path):
+    def backup(verb):
+        return tide.run("tidegate", "backup", verb, "--url", c.address(), "-D", "d", tmp_path / "b")
+
+    c, stream = cluster(), ChangeStream(1)
+    stream.write(1, "first")
+    fill(broker, "restored", 1, stream.records)
+    c.sql("CREATE DATABASE d")
+    create_table(c, "restored")
+    stream.check(Job(c, broker.address, "restored", max_batch_rows=1, **ENVELOPE))
+    backup("create")
+    c.sql("STOP ROUTINE LOAD FOR d.restored")
+    c.sql("DROP DATABASE d FORCE")
+
+    stream.time_ms -= 1000
+    stream.write(1, "second")
+    broker.produce_records("restored", stream.records[1:])
+    line = re.search("Routine Load restored continues from (.*)", backup("restore"))[1]
+    source = dict(re.findall(r'"(\w+)" = "(.*?)"', line))
+    stream.check(Job(c, broker.address, "restored", source=source, max_batch_rows=1, **ENVELOPE))
+
+
+@pytest.mark.long
 def test_merge_pauses_exactly_at_the_event(c, broker):
     stream = ChangeStream(2)
     for k in range(20):

@@ -369,6 +369,10 @@ static int propose_job(struct op_call *call, struct tg_errmsg *msg)
                                   "keep_dropped_partitions for a database", msg);
     if (err == 0 && properties_get(&call->draft.job.targets[0].headers, "metadata") != NULL)
         err = state_require_level(op_state(call), FEATURE_MESSAGE_ORDER, "INCLUDE METADATA", msg);
+    for (uint32_t i = 0; err == 0 && i < call->draft.job.cursor_count; i++)
+        if (call->draft.job.cursors[i].floor.sequence != 0)
+            err =
+                state_require_level(op_state(call), FEATURE_MESSAGE_ORDER, "kafka_sequences", msg);
     if (err == 0)
         err = check_evolve(call, &call->draft.job, msg);
     if (err == 0 && kafka_settings_login(&call->draft.job.source).kind != KAFKA_LOGIN_NO_TOKEN)

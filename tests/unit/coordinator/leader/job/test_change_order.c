@@ -205,6 +205,9 @@ static void test_level_3_gets_no_new_field(void **state)
     create_sequenced_table();
     fake_consensus_state(f.scene.fake)->feature_level = 3;
     expect(CREATE "INCLUDE METADATA (KEY AS k)" KAFKA(""), "needs feature level 4");
+    expect(SEQUENCED KAFKA(
+               ", 'kafka_partitions' = '0', 'kafka_offsets' = '1', 'kafka_sequences' = '5'"),
+           "feature level 4");
     assert_false(start_routine(SEQUENCED KAFKA(""))->order.fills_sequence);
     sql("STOP ROUTINE LOAD FOR j");
     sql(CREATE ENVELOPE KAFKA(""));
