@@ -152,7 +152,7 @@ static size_t next_entry(const char **at)
 
 static int refuse(const char *name, struct tg_errmsg *msg)
 {
-    const char *advice = "see docs/guide/routine-load.md for the list";
+    const char *advice = "see docs/reference/sql.md#kafka for the list";
 
     if (strstr(name, "schema.registry") != NULL || strstr(name, "basic.auth") != NULL)
         advice = "a schema registry takes " REGISTRY_URL ", " REGISTRY_LOGIN " and " REGISTRY_CA;

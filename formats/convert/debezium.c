@@ -479,7 +479,8 @@ static const char *put_column(struct decoder *d, const struct row_target *column
 static const char *put_unknown(struct decoder *d, struct slice name, const struct json_value *value)
 {
     if (d->mapping->evolution == NULL)
-        return "is not a column of the table; add or rename the column with ALTER TABLE";
+        return "is not a column of the table; add or rename the column with ALTER TABLE, "
+               "or let a Routine Load add columns with the property evolve";
     const char *refusal = schema_evolution_refuse_name(d->mapping->evolution, name);
 
     if (refusal != NULL)

@@ -45,6 +45,7 @@ struct error_log {
     uint8_t *frames, *frame;
     error_log_reject *reject; /* optional, for framed input */
     void *reject_data;
+    bool is_avro; /* the format of the messages */
     uint32_t rows;
     struct buf text;
     char first[256]; /* the first reason */

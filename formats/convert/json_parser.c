@@ -588,9 +588,12 @@ static int decode_key(struct json_parser *p, struct slice key, struct tg_errmsg 
 
     p->key_schema = decoding.description;
     p->key = buf_slice(&p->decoded_key);
-    return err == 0 || err == TG_NOMEM
-               ? err
-               : tg_wrap(reason, TG_INVALID, "could not decode the Avro key");
+    if (err == 0 || err == TG_NOMEM)
+        return err;
+    if (p->options->is_debezium)
+        return tg_wrap(reason, TG_INVALID, "could not decode the Avro key");
+    return tg_wrap(reason, TG_INVALID,
+                   "could not decode the key as Avro (load a binary key into a BLOB column)");
 }
 
 /* Sets p->decoded, p->schema, p->has_hex_strings, and what decode_key sets. Fails like avro_message_decode. */

@@ -826,6 +826,7 @@ static int run_stages(struct load_pipeline *pipeline)
     pipeline->log.is_probe = pipeline->on_loop; /* a bad row ends the attempt */
     pipeline->log.reject = pipeline->request->reject;
     pipeline->log.reject_data = pipeline->request->data;
+    pipeline->log.is_avro = pipeline->request->options->avro != NULL;
     pipeline->tally = (struct row_tally){.log = &pipeline->log,
                                          .report = &pipeline->result->conversions,
                                          .has_stored_keys = pipeline->request->has_stored_keys};

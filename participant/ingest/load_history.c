@@ -146,6 +146,14 @@ static struct load_interval *interval_at(struct load_interval *ring, uint64_t no
     return interval;
 }
 
+/* Whether a Routine Load gave up the batch in its normal work: the batch has no rows, its job was paused,
+ * its topic has grown, or its table has to change first. */
+static bool is_abandoned_batch(const struct load_result *result)
+{
+    return result->input_err == TG_ALTERED ||
+           (result->input_err == TG_CANCELED && result->filtered_rows == 0);
+}
+
 void load_history_add(struct load_history *history, node_id node, uint64_t now_us,
                       const struct load_request *request, const struct load_result *result)
 {
@@ -153,8 +161,7 @@ void load_history_add(struct load_history *history, node_id node, uint64_t now_u
 
     if (request->system || request->copy != NULL)
         return;
-    /* A Routine Load gives up a batch that has no rows, or whose job was paused. */
-    if (request->attach != NULL && result->input_err == TG_CANCELED && result->filtered_rows == 0)
+    if (request->attach != NULL && is_abandoned_batch(result))
         return;
     load_metrics_add(result);
     if (result->status == LOAD_LABEL_EXISTS)

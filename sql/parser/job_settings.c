@@ -235,6 +235,11 @@ static int set_property(const struct statement *stmt, const struct named_text *p
         return set_ratio(stmt, property->value, &job->limits, msg);
     if (strcmp(name, "timezone") == 0 && property->value[0] == '\0')
         return tg_fail(msg, TG_INVALID, "'timezone' cannot be empty; name a zone such as 'UTC'");
+    const bool is_about_kafka = registry_is_property(name) ||
+                                strncmp(name, "kafka_", strlen("kafka_")) == 0 ||
+                                strncmp(name, "property.", strlen("property.")) == 0;
+    if (job->kind == ROUTINE_LOAD && is_about_kafka)
+        return tg_fail(msg, TG_INVALID, "'%s' belongs in FROM KAFKA (...), not in PROPERTIES", name);
     if (!job_property_is_header(job->kind, name))
         return tg_fail(msg, TG_INVALID, "unknown property '%s'; see docs/guide/jobs.md", name);
     for (uint32_t i = 0; err == 0 && i < job->target_count; i++)

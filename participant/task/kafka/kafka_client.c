@@ -90,6 +90,16 @@ static void hide_tokens(const char *text, char shown[TG_ERRMSG_MAX])
     shown[used] = '\0';
 }
 
+/* librdkafka ends the error about an unknown CA by recommending a property that jobs refuse. */
+static void replace_ca_advice(char shown[TG_ERRMSG_MAX])
+{
+    char *advice = strstr(shown, "verify that ssl.ca.location");
+
+    if (advice != NULL)
+        snprintf(advice, TG_ERRMSG_MAX - (size_t)(advice - shown),
+                 "give the certificate of the broker's CA in property.ssl.ca.pem");
+}
+
 static bool may_have_old_token(const struct kafka_client *client)
 {
     return client->login.kind != KAFKA_LOGIN_NO_TOKEN &&
@@ -111,6 +121,7 @@ static void on_error(rd_kafka_t *handle, int error, const char *reason, void *da
         is_final = false;
     }
     hide_tokens(reason, shown);
+    replace_ca_advice(shown);
     record_error(client, is_final ? TG_DENIED : TG_UNREACHABLE, shown);
 }
 

@@ -147,7 +147,7 @@ static int probe_once(struct probe *p, const struct task *task, struct tg_errmsg
     int err = count_partitions(p, &count, msg);
 
     if (err == 0 && limit != 0 && (uint32_t)count > limit)
-        return tg_fail(msg, TG_STALE, "it has %d partitions, and the job expected %u", count,
+        return tg_fail(msg, TG_CANCELED, "it has %d partitions, and the job expected %u", count,
                        limit);
     if (batch == NULL)
         return err;

@@ -8,7 +8,7 @@
 
 /* Implements task_source.probe. */
 int kafka_probe(struct kafka_client *client, struct task *task, struct tg_errmsg *msg);
-/* For a task that loads. Fails with TG_STALE if the topic has more partitions than the order allows, and
+/* For a task that loads. Fails with TG_CANCELED if the topic has more partitions than the order allows, and
  * otherwise like a probe. Unless `ends` is NULL, sets the end offset of each partition in it. */
 int kafka_probe_ends(struct kafka_client *client, const struct task *task,
                      int64_t ends[JOB_CURSORS_MAX], struct tg_errmsg *msg);
