@@ -8,7 +8,9 @@
 
 #include <inttypes.h>
 #include <math.h>
+#include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "common/base/base64.h"
@@ -33,6 +35,7 @@ struct decoder {
 struct place {
     enum avro_form form;
     int depth;
+    const struct avro_member *field; /* the innermost one around the value, or NULL */
 };
 
 /* ---- Reading ---- */
@@ -174,8 +177,29 @@ static inline void put_string_value(struct decoder *d, struct slice text)
     put_string(d, text);
 }
 
+int avro_compare_names(const void *a, const void *b)
+{
+    const struct slice *x = a, *y = b;
+
+    if (x->len != y->len)
+        return x->len < y->len ? -1 : 1;
+    return strncasecmp((const char *)x->data, (const char *)y->data, x->len);
+}
+
+/* `field` is NULL outside of records. */
+static bool is_double_field(const struct avro_decoding *decoding, const struct avro_member *field)
+{
+    if (field == NULL || decoding->double_field_count == 0)
+        return false;
+    const struct slice name =
+        slice_of(field->text.data + strlen(",\""), field->text.len - strlen(",\"\":"));
+
+    return bsearch(&name, decoding->double_fields, decoding->double_field_count, sizeof name,
+                   avro_compare_names) != NULL;
+}
+
 /* JSON has no NaN or infinities. These strings are Java's, and columns take them. */
-static void put_real(struct decoder *d, bool is_float)
+static void put_real(struct decoder *d, bool is_float, const struct avro_member *field)
 {
     const struct slice bytes = read_fixed(d, is_float ? sizeof(float) : sizeof(double));
     union type_value value;
@@ -188,6 +212,10 @@ static void put_real(struct decoder *d, bool is_float)
         value.i64 = (int64_t)load_u64le(bytes.data);
     const double real = is_float ? (double)value.f32 : value.f64;
 
+    if (is_float && is_double_field(d->decoding, field)) {
+        value.f64 = real;
+        is_float = false;
+    }
     if (isfinite(real))
         put_typed(d, (struct column_type){.kind = is_float ? TYPE_FLOAT : TYPE_DOUBLE}, &value);
     else
@@ -387,6 +415,7 @@ static void put_record(struct decoder *d, const struct avro_node *node, struct p
         const struct avro_member *field = &node->members[i];
 
         put(d, field->text.data, field->text.len);
+        at.field = field;
         put_value(d, field->type, at, NO_TEXT);
         if (d->err != 0 && d->field.len == 0)
             d->field = field->text;
@@ -434,7 +463,7 @@ static void put_value(struct decoder *d, const struct avro_node *node, struct pl
                       struct slice type_member)
 {
     const struct place inside = {node->is_opaque && at.depth > 0 ? AVRO_FORM_TEXT : at.form,
-                                 at.depth + 1};
+                                 at.depth + 1, at.field};
     const struct avro_member *choice;
 
     if (at.depth > AVRO_DEPTH_MAX) {
@@ -454,7 +483,7 @@ static void put_value(struct decoder *d, const struct avro_node *node, struct pl
         break;
     case AVRO_FLOAT:
     case AVRO_DOUBLE:
-        put_real(d, node->kind == AVRO_FLOAT);
+        put_real(d, node->kind == AVRO_FLOAT, at.field);
         break;
     case AVRO_BYTES:
         put_binary(d, node, read_bytes(d), at.form);
@@ -504,7 +533,7 @@ int avro_datum_decode(const struct avro_schema *schema, struct slice datum, stru
     if (root->kind == AVRO_BYTES)
         put_binary(&d, root, read_fixed(&d, (int64_t)datum.len), schema->form);
     else if (value != NULL)
-        put_value(&d, value->type, (struct place){schema->form, 0}, value->text);
+        put_value(&d, value->type, (struct place){.form = schema->form}, value->text);
     if (d.at != d.end)
         fail(&d, TG_SYNTAX, "bytes remain after the value");
     if (out->err != 0)

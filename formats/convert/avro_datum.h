@@ -18,10 +18,18 @@ enum {
 #define AVRO_HEX_STRING_MASK "0x?"
 
 struct avro_decoding {
-    bool masks_hex_strings; /* set by the caller; the others are results */
+    /* Set by the caller. A float is written with its shortest digits, such as 0.1, of which a DOUBLE would
+     * make another number. In a record's field with one of these names, it has the digits of a double. */
+    const struct slice *double_fields; /* sorted by avro_compare_names */
+    size_t double_field_count;
+    bool masks_hex_strings;
+    /* The results. */
     bool has_hex_strings;
     const struct json_value *description; /* the one of schema->descriptions that fits the datum */
 };
+
+/* Orders two slices for qsort, ignoring case as the fields of a STRUCT do. */
+int avro_compare_names(const void *a, const void *b);
 
 /* Appends one compact JSON value, and sets the results in `decoding`.
  * The datum is always read with the schema that wrote it. As in Confluent's serializers, a datum whose

@@ -262,6 +262,22 @@ static bool rounds_to_float(struct column_type type, const struct json_value *sc
                significant_digits(slice_of(printed, type_print(type, &value, printed)), after));
 }
 
+/* Rewrites the float that `out` has from `begin` on with the digits of a double, because the float 0.1 is
+ * not the double 0.1. Leaves other text, such as "NaN". */
+static void widen_float(struct buf *out, size_t begin)
+{
+    const struct column_type from = {.kind = TYPE_FLOAT}, to = {.kind = TYPE_DOUBLE};
+    const char *text = (const char *)out->data + begin;
+    char printed[TYPE_TEXT_MAX];
+    union type_value value = {0};
+
+    if (type_parse(from, text, out->len - begin, NULL, &value) != TYPE_PARSED)
+        return;
+    out->len = begin;
+    buf_append(out, printed,
+               type_print(to, &(union type_value){.f64 = (double)value.f32}, printed));
+}
+
 /* Ends a list in which a comma follows every item. */
 static void close_list(struct buf *out, const char *end)
 {
@@ -391,6 +407,9 @@ static const char *put_value(struct decoder *d, struct place at, const struct js
              rounds_to_float(d->type, at.schema,
                              slice_of(d->out->data + begin, d->out->len - begin)))
         return "has more digits than its column keeps; use DOUBLE, DECIMAL or STRING";
+    if (at.node->type.kind == TYPE_DOUBLE && member_is(at.schema, "type", "float") &&
+        d->out->err == 0)
+        widen_float(d->out, begin);
     buf_append_u8(d->out, ',');
     return error;
 }

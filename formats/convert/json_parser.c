@@ -61,6 +61,7 @@ struct json_parser {
     struct buf decoded, decoded_key;     /* the current Avro message, as JSON */
     bool has_hex_strings;                /* in its value; see avro_datum.h */
     struct buf binary_inputs;            /* of struct binary_input; only for Avro */
+    struct buf double_fields;            /* of struct slice; see avro_decoding */
 };
 
 /* A field whose text a VARBINARY column parses as hexadecimal. */
@@ -92,6 +93,57 @@ static void list_binary_inputs(const struct row_mapping *mapping, struct buf *in
     }
 }
 
+static void add_name(struct buf *names, const char *name)
+{
+    const struct slice slice = slice_str(name);
+
+    buf_append(names, &slice, sizeof slice);
+}
+
+/* Whether a type is DOUBLE, or has DOUBLE as its innermost items or values. */
+static bool holds_doubles(const struct type_node *node)
+{
+    while (node->type.kind == TYPE_ARRAY || node->type.kind == TYPE_MAP)
+        node += node->type.kind == TYPE_MAP ? 2 : 1;
+    return node->type.kind == TYPE_DOUBLE;
+}
+
+/* Adds the names by which the load finds a field in a message. */
+static void add_source_names(struct json_parser *p, uint32_t field)
+{
+    const struct json_paths *paths = &p->options->jsonpaths;
+
+    if (paths->count == 0)
+        add_name(&p->double_fields, p->mapping->fields[field].name);
+    for (uint32_t i = 0; field < paths->count && i < paths->paths[field].count; i++)
+        if (paths->paths[field].steps[i].name != NULL)
+            add_name(&p->double_fields, paths->paths[field].steps[i].name);
+}
+
+/* Lists the names of the Avro fields that fill a DOUBLE. A float with such a name in another record then
+ * also gets more digits, which are still its value. */
+static void list_double_fields(struct json_parser *p)
+{
+    struct buf *names = &p->double_fields;
+
+    for (uint32_t i = 0; i < p->mapping->target_count; i++) {
+        const struct row_target *target = &p->mapping->targets[i];
+        const bool is_nested = type_is_nested(target->type);
+
+        for (uint32_t node = 1; is_nested && node < target->tree->size; node++)
+            if (target->tree[node].name[0] != '\0' && holds_doubles(&target->tree[node]))
+                add_name(names, target->tree[node].name);
+        if (is_nested ? !holds_doubles(target->tree) : target->type.kind != TYPE_DOUBLE)
+            continue;
+        for (uint32_t field = 0; field < p->mapping->field_count; field++)
+            if (gets_text_of(target, field))
+                add_source_names(p, field);
+    }
+    if (names->len > 0)
+        qsort(names->data, names->len / sizeof(struct slice), sizeof(struct slice),
+              avro_compare_names);
+}
+
 int json_parser_open(const struct row_mapping *mapping, const struct load_options *options,
                      size_t chunk_bytes, struct json_parser **parser)
 {
@@ -110,9 +162,11 @@ int json_parser_open(const struct row_mapping *mapping, const struct load_option
     p->capacity = chunk_bytes < JSON_CHUNK_BYTES_MIN ? JSON_CHUNK_BYTES_MIN : chunk_bytes;
     p->data = memory_alloc(p->capacity + PADDING);
     p->pool = json_pool_open();
-    if (options->avro != NULL && !options->is_debezium) /* debezium.c checks the types itself */
+    if (options->avro != NULL && !options->is_debezium) { /* debezium.c checks the types itself */
         list_binary_inputs(mapping, &p->binary_inputs);
-    if (p->data == NULL || p->binary_inputs.err != 0 ||
+        list_double_fields(p);
+    }
+    if (p->data == NULL || p->binary_inputs.err != 0 || p->double_fields.err != 0 ||
         json_rows_open(mapping, options, p->capacity, &p->rows) != 0) {
         json_parser_close(p);
         return TG_NOMEM;
@@ -133,6 +187,7 @@ void json_parser_close(struct json_parser *parser)
     buf_close(&parser->decoded);
     buf_close(&parser->decoded_key);
     buf_close(&parser->binary_inputs);
+    buf_close(&parser->double_fields);
     memory_free(parser->data);
     free(parser);
 }
@@ -601,7 +656,9 @@ static int decode_message(struct json_parser *p, struct slice key, struct slice 
                           struct tg_errmsg *reason)
 {
     const bool is_tombstone = p->frame.is_tombstone;
-    struct avro_decoding decoding = {0};
+    struct avro_decoding decoding = {.double_fields = (const void *)p->double_fields.data,
+                                     .double_field_count =
+                                         p->double_fields.len / sizeof(struct slice)};
 
     buf_clear(&p->decoded);
     int err = is_tombstone

@@ -239,7 +239,8 @@ static int set_property(const struct statement *stmt, const struct named_text *p
                                 strncmp(name, "kafka_", strlen("kafka_")) == 0 ||
                                 strncmp(name, "property.", strlen("property.")) == 0;
     if (job->kind == ROUTINE_LOAD && is_about_kafka)
-        return tg_fail(msg, TG_INVALID, "'%s' belongs in FROM KAFKA (...), not in PROPERTIES", name);
+        return tg_fail(msg, TG_INVALID, "'%s' belongs in FROM KAFKA (...), not in PROPERTIES",
+                       name);
     if (!job_property_is_header(job->kind, name))
         return tg_fail(msg, TG_INVALID, "unknown property '%s'; see docs/guide/jobs.md", name);
     for (uint32_t i = 0; err == 0 && i < job->target_count; i++)
