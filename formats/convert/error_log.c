@@ -196,29 +196,30 @@ struct frame_header error_log_find_frame(struct error_log *log, struct slice lin
     }
 }
 
+/* The value of the message that error_log_find_frame found last. */
+static struct slice current_message(const struct error_log *log)
+{
+    const struct frame_header header = frame_header_at(log->frame);
+
+    return slice_of(log->frame + FRAME_HEADER_BYTES + header.key_bytes, header.bytes);
+}
+
 static void add(struct error_log *log, const char *reason, struct slice line, bool is_fatal)
 {
     char position[64] = "";
     struct frame_header header = {0};
-    struct slice message = {0};
-    struct tg_errmsg explained;
 
     if (log->frames != NULL) {
         header = error_log_find_frame(log, line);
-        message = slice_of(log->frame + FRAME_HEADER_BYTES + header.key_bytes, header.bytes);
         snprintf(position, sizeof position, FRAME_POSITION_FORMAT, header.partition, header.offset);
-    }
-    if (!log->is_avro && avro_message_id(message, &(int32_t){0})) {
-        tg_fail(&explained, TG_DATA_QUALITY,
-                "the message looks like a schema registry's format; if it is Avro, do not skip "
-                "it, but set format=avro and confluent.schema.registry.url (%s)",
-                reason);
-        reason = explained.text;
+        if (!log->is_avro && avro_message_id(current_message(log), &(int32_t){0}))
+            reason = "the message looks like a schema registry's format; if it is Avro, do not "
+                     "skip it, but set format=avro and confluent.schema.registry.url";
     }
     if (log->reject != NULL && !header.is_rejected) {
         header.is_rejected = true;
         memcpy(log->frame, &header, sizeof header);
-        log->reject(log->reject_data, header, message, reason);
+        log->reject(log->reject_data, header, current_message(log), reason);
     }
     if (is_fatal && log->fatal.text[0] == '\0') {
         tg_fail(&log->fatal, TG_DATA_QUALITY, "%s%s", position, reason);

@@ -466,3 +466,71 @@ def test_schemas_add_and_widen_columns(cluster, broker, stub):
         [2**40, None, None, None, None],
         [None, 0.001, "1970-01-02", 0.01, '[{"b":"0x61"}]'],
     ]
+    assert c.status("/api/_load_errors")["loads"] == []
+
+
+TENTH = struct.pack("<f", 0.1)
+
+
+def test_a_float_keeps_its_value(cluster, broker, stub):
+    c = cluster(1, 1)
+    items, pair = {"type": "array", "items": "float"}, record("Pair", x="float", y="float")
+    stub.add(2, record("Row", k="int", f="float", d="float", t="float", s=pair, a=items))
+    broker.produce("t", [message(2, 1) + TENTH * 5 + encode(1) + TENTH + encode(0)])
+    columns = "k INT, f FLOAT, d DOUBLE, t STRING, s STRUCT<x:FLOAT,y:DOUBLE>, a ARRAY<DOUBLE>"
+    assert start(c, broker, stub, columns).wait_keys([1])["Statistic"]["changedValues"] == 0
+    exact = "0.10000000149011612"
+    assert c.sql("SELECT f, d, t, s, a FROM d.t")["data"] == [
+        [0.1, float(exact), "0.1", f'{{"x":0.1,"y":{exact}}}', f"[{exact}]"]
+    ]
+
+
+def test_a_float_of_a_change_event_keeps_its_value(cluster, broker, stub):
+    c = cluster(1, 1)
+    value = record("Value", k="int", f="float", d="float")
+    stub.add(2, record("Envelope", op="string", after=value))
+    stub.add(3, record("Key", k="int"))
+    broker.produce("t", [message(2, "c", 1) + TENTH * 2], key=message(3, 1))
+    c.sql("CREATE DATABASE d")
+    c.sql(
+        "CREATE TABLE d.t (k INT PRIMARY KEY, f FLOAT, d DOUBLE) "
+        "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')"
+    )
+    start(c, broker, stub, None, envelope="debezium").wait_keys([1])
+    assert c.scan("t") == [["1", "0.1", "0.10000000149011612"]]
+
+
+def test_fields_of_a_key_and_a_path(cluster, broker, stub):
+    c = cluster(1, 1)
+    stub.add(2, record("Key", id="long"))
+    stub.add(3, record("Row", amount="float"))
+    broker.produce("t", [message(3) + TENTH], key=message(2, 7))
+    broker.produce("t", [message(3) + TENTH], key=struct.pack(">q", 8))
+    clauses = (
+        "INCLUDE METADATA (KEY AS message_key), "
+        "COLUMNS (d, k = get_json_bigint(message_key, '$.id'))"
+    )
+    job = start(
+        c,
+        broker,
+        stub,
+        "k BIGINT, d DOUBLE",
+        clauses,
+        jsonpaths='["$.amount"]',
+        rejected_table="bad",
+    )
+    job.wait_keys([7])
+    assert c.scan("t") == [["7", "0.10000000149011612"]]
+    assert "BLOB column" in rows(c, "SELECT reason FROM d.bad", 1)[0][0]
+
+
+@pytest.mark.parametrize("format", ["json", "csv"])
+def test_another_format_names_the_remedy(cluster, broker, format):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT NOT NULL, v STRING")
+    broker.produce("t", [message(1, 1, "a")])
+    job = Job(c, broker.address, "t", format=format)
+    job.wait_paused(f"set format=avro and {URL}")
+    alter = f"ALTER ROUTINE LOAD FOR d.t PROPERTIES ('{URL}' = 'http://h')"
+    assert "belongs in FROM KAFKA" in c.sql(alter, fails=True)
