@@ -63,6 +63,7 @@ def test_topic_grows_while_the_job_is_paused_and_while_it_runs(cluster, kafka):
         topic.write_randomly(r, keys=1000, count=2000)
         topic.grow() if step % 7 == 3 else topic.flush()
     topic.check(job)
+    assert c.status("/api/_load_errors")["loads"] == []
 
 
 def test_remedy_for_a_job_without_a_sequence_column(cluster, kafka):

@@ -361,7 +361,7 @@ def test_sasl(cluster, kafka, mechanism):
 def test_tls_and_authorization(cluster, kafka):
     c = cluster()
     untrusted = sasl(kafka) | {"property.ssl.ca.pem": ""}
-    start(c, kafka.sasl, "untrusted", source=untrusted).wait_paused("certificate verify failed")
+    start(c, kafka.sasl, "untrusted", source=untrusted).wait_paused("CA in property.ssl.ca.pem")
     misnamed = kafka.sasl.replace("127.0.0.1", "localhost")
     start(c, misnamed, "misnamed", source=sasl(kafka)).wait_paused("certificate verify failed")
     start(c, kafka.sasl, "private", source=sasl(kafka)).wait_paused("authorization failed")
