@@ -55,8 +55,8 @@ class LossyProxy(socketserver.ThreadingTCPServer):
 
     @contextlib.contextmanager
     def hold(self, text):
-        """Within the block, each response stops before the end of `text`. Yields a function that
-        waits until one has stopped."""
+        """Within the block, each response stops before the end of `text`, and the client gets all
+        that precedes the text. Yields a function that waits until one has stopped."""
         self.held_text, self.is_holding = text, False
         try:
             yield lambda: tide.wait_until(f"a response has {text}", lambda: self.is_holding)
@@ -111,6 +111,11 @@ class Relay(socketserver.BaseRequestHandler):
     def is_cut(self):
         return self.cuts != self.server.cuts
 
+    def split(self, piece):
+        """Splits a piece of a response where the text of hold() begins, if it has that text."""
+        start = piece.find(text) if (text := self.server.held_text) else -1
+        return [piece[:start], piece[start:]] if start > 0 else [piece]
+
     def delay(self, piece):
         """Waits until the proxy's rate and hold() let a piece of a response pass."""
         proxy = self.server
@@ -140,11 +145,12 @@ class Relay(socketserver.BaseRequestHandler):
             if not (data := source.recv(int(rate * POLL_S) + 1 if rate else 1 << 20)):
                 return
             if source is server:
-                self.delay(data)
-                if self.is_cut():
-                    return
-                self.server.received.append(len(data))
-                client.sendall(edit(data) if edit else data)
+                for piece in [data] if edit else self.split(data):
+                    self.delay(piece)
+                    if self.is_cut():
+                        return
+                    self.server.received.append(len(piece))
+                    client.sendall(edit(piece) if edit else piece)
                 if edit:
                     return
                 continue

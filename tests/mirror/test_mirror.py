@@ -463,7 +463,7 @@ def test_rename_and_drop_wait_for_the_backlog(m):
     ends_batch = "INSERT INTO big (v) SELECT repeat('x', 1000000) FROM generate_series(1, 35)"
     m.source(f"{WRITE}; DELETE FROM p WHERE k = 1; {ends_batch}; TRUNCATE big")
     halfway = m.expected()
-    m.source(f"INSERT INTO big (v) VALUES (repeat('x', 900000) || 'held back'); {WRITE}")
+    m.source(f"INSERT INTO big (v) VALUES ('held back'); {WRITE}")
     m.source("DROP TABLE p; ALTER TABLE t RENAME TO u", TABLE)
     with m.use_proxy(rate=None).hold(b"held back"):
         child = m.start()
@@ -481,7 +481,7 @@ def test_restart_while_columns_are_ahead(m):
     m.sync()
     ends_batch = "INSERT INTO big (v) SELECT repeat('x', 1000000) FROM generate_series(1, 35)"
     m.source(f"{WRITE}; {ends_batch}; TRUNCATE big")
-    m.source(f"INSERT INTO big (v) VALUES (repeat('x', 900000) || 'held back'); {WRITE}")
+    m.source(f"INSERT INTO big (v) VALUES ('held back'); {WRITE}")
     m.source("ALTER TABLE t DROP a", WRITE)
     with m.use_proxy(rate=None).hold(b"held back"):
         child = m.start()
