@@ -3,6 +3,8 @@
 
 import concurrent.futures
 import contextlib
+import os
+import signal
 
 import pytest
 
@@ -273,14 +275,49 @@ def test_several_column_changes(m):
     assert run_cases(m, COLUMNS, followed | doubtful) == doubtful.keys()
 
 
-def test_column_is_replaced_beside_writes(m):
+def follow_first_write(m):
+    """Starts a mirror, and lets it apply a change under the table's first columns."""
     m.source(COLUMNS.replace("$T", "t"))
     m.start()
     m.wait_current()
-    for transaction in WRITE, ";".join(deployment("ADD extra int DEFAULT 1, DROP n")):
-        m.source(transaction.replace("$T", "t"))
-        m.wait_equal()
+    m.source(WRITE.replace("$T", "t"))
+    m.wait_equal()
+
+
+def test_column_is_replaced_beside_writes(m):
+    proxy = m.use_proxy()
+    follow_first_write(m)
+    # PostgreSQL has sent this change before the migration, but the mirror receives it afterwards.
+    with proxy.hold(b"in transit") as wait_held:
+        m.source("UPDATE t SET b = 'in transit' WHERE k = 20")
+        wait_held()
+        m.source(f"ALTER TABLE t ADD extra int DEFAULT 1, DROP n; {WRITE}".replace("$T", "t"))
+    m.wait_equal()
     assert m.copies("t") == 1
+
+
+# Both give the same messages and the same columns, but `extra` is 1 or -2 in the changed row.
+LOOKALIKES = {
+    "old_column": "UPDATE t SET n = -2 WHERE k = 2; ALTER TABLE t DROP n, ADD extra int DEFAULT 1",
+    "new_column": """ALTER TABLE t DROP n, ADD n int DEFAULT 1; UPDATE t SET n = -2 WHERE k = 2;
+        ALTER TABLE t RENAME n TO extra""",
+}
+
+
+@pytest.mark.parametrize("case", LOOKALIKES)
+def test_change_that_is_decoded_after_its_column_was_replaced(m, case):
+    """A WAL sender that has heard of an ALTER TABLE repeats RELATION, also before older changes."""
+    follow_first_write(m)
+    [(sender,)] = m.source(
+        f"SELECT active_pid FROM pg_replication_slots WHERE slot_name = '{m.slot}'"
+    )
+    os.kill(sender, signal.SIGSTOP)
+    try:
+        m.source(f"{LOOKALIKES[case]}; UPDATE t SET a = 0 WHERE k = 3")
+    finally:
+        os.kill(sender, signal.SIGCONT)
+    m.wait_equal()
+    assert m.copies("t") == 2 and "columns that cannot be told apart" in m.log()
 
 
 REPLACE = "ALTER TABLE t DROP n, ADD n int"
