@@ -111,21 +111,30 @@ static void set_limits(struct daemon *daemon)
     daemon_propose(daemon, &command, NULL, DAEMON_NO_ARG);
 }
 
-/* If a statement has filled the state, that is proposed before its client can send the next. Measuring
- * visits every tablet, so it waits until the limit may have been reached. */
-static void watch_growth(struct daemon *daemon)
+/* Proposes the limits that cannot wait for the next period.
+ *
+ * If a statement has filled the state, that is proposed before its client can send the next. Measuring
+ * visits every tablet, so it waits until the limit may have been reached.
+ *
+ * A new or upgraded cluster has no limits for old labels yet. Those must precede the next eviction of
+ * transactions, or its labels would become free after label_keep_s. */
+static void set_urgent_limits(struct daemon *daemon)
 {
     const struct limits_daemon *d = (const struct limits_daemon *)daemon;
+    const struct state *state = daemon_state(daemon);
+    const bool may_be_full = steps_left(d) == 0 && state->growth_steps != d->measured_steps;
+    const bool lacks_label_limits = state_has(state, FEATURE_LABEL_HISTORY) &&
+                                    state->limits.label_reuse_ms == 0 && daemon->calls == NULL;
 
     daemon->context->growth->allowed = steps_left(d);
-    if (steps_left(d) == 0 && daemon_state(daemon)->growth_steps != d->measured_steps)
+    if (may_be_full || lacks_label_limits)
         set_limits(daemon);
 }
 
 const struct daemon_type limits_daemon = {.size = sizeof(struct limits_daemon),
                                           .period_ms = PERIOD_MS,
                                           .run = set_limits,
-                                          .after_batch = watch_growth};
+                                          .after_batch = set_urgent_limits};
 
 /* ---- feature level ---- */
 

@@ -388,12 +388,21 @@ static void test_old_labels_get_only_spare_memory(void **state)
     assert_false(coordinator_scene_state(&f.scene)->limits.state_full);
 }
 
+/* The archiver also runs after each batch, and may evict before the first tick. */
+static void test_old_labels_get_memory_without_a_tick(void **state)
+{
+    (void)state;
+    fake_consensus_run(f.scene.fake);
+    assert_true(coordinator_scene_state(&f.scene)->limits.old_labels_bytes_max > 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_deposed_leader_resets_every_daemon),
         TEST(test_old_labels_get_only_spare_memory),
+        TEST(test_old_labels_get_memory_without_a_tick),
         TEST(test_new_leader_renews_leases_and_waits_for_a_majority),
         TEST(test_new_leader_serves_reads_with_one_participant),
         TEST(test_old_log_is_neither_served_nor_changed),
