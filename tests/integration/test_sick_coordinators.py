@@ -43,12 +43,16 @@ def wait_named(c, problem, node):
 def test_leader_with_slow_disk_hands_over(cluster):
     c, pages = start(cluster)
     slow = c.leader()
+
+    def reports_the_delay():
+        members = {m["id"]: m for m in c.status("/api/coordinators")["coordinators"]}
+        return members[slow.id]["sync_us"] >= 400_000 and members[slow.id]["round_trip_us"] > 0
+
     with background.Loads(c, "t") as loads:
         pages[slow].delay_syncs(400)
         c.leader(other_than=slow)
         wait_named(c, "node_slow", slow)
-        members = {m["id"]: m for m in c.status("/api/coordinators")["coordinators"]}
-        assert members[slow.id]["sync_us"] >= 400_000 and members[slow.id]["round_trip_us"] > 0
+        wait_until("the whole delay is reported", reports_the_delay)  # the verdict may come first
         pages[slow].delay_syncs(0)
         wait_until("the verdict ends", lambda: "node_slow" not in problems(c.leader()))
     loads.verify()
