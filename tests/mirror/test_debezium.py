@@ -256,19 +256,19 @@ def test_random_writes_through_kills(p):
 
 
 def test_new_snapshot(p):
-    r, job = tide.seeded_random(), p.follow("t")
-    p.write(r, "t", 100)
+    r, job = tide.seeded_random(), p.follow("stale")
+    p.write(r, "stale", 100)
     p.restart_debezium()
     p.check(job)
-    p.db.execute("DELETE FROM t WHERE k < 10")
+    p.db.execute("DELETE FROM stale WHERE k < 10")
     p.check(job)
     assert job.show()["Statistic"]["newSnapshotTimestamp"] == 0 and reports(p.c) == {}
 
     p.worker.kill()
-    p.db.execute("DELETE FROM t WHERE k < 30")
-    p.db.execute("INSERT INTO t (k) VALUES (100)")
+    p.db.execute("DELETE FROM stale WHERE k < 30")
+    p.db.execute("INSERT INTO stale (k) VALUES (100)")
     p.restart_debezium(**{"snapshot.mode": "always"})
-    job.wait("the snapshot is loaded", lambda _: "100" in (row[0] for row in p.c.scan("t")))
+    job.wait("the snapshot is loaded", lambda _: "100" in (row[0] for row in p.c.scan("stale")))
     apply_snapshot_remedy(job)
     p.check(job)
     wait_reports(p.c, {})
