@@ -2,12 +2,12 @@
 /* Finds the changes that a table needs for one batch of a Routine Load with "evolve". No I/O; one
  * thread. See "New columns" in docs/internals/execution.md.
  *
- * A load cannot store a value for which its schema has no place. So once a change is needed, the load
+ * A load cannot store a value if its table lacks a suitable column. So once a change is needed, the load
  * must not commit. It still reads the rest of its input, so that one ALTER serves the whole batch, which
  * is then loaded again. Of change events, only the first with new fields adds columns.
  *
- * A row that has a schema asks for changes before it is converted, because it may not fit the table
- * yet. Other rows can only ask for columns, and do so after their conversion, so a bad row asks for none. */
+ * A row that has a schema is examined before it is converted, because it may not fit the table yet.
+ * Other rows can only add columns, and are examined after their conversion, so a bad row adds none. */
 #ifndef TG_FORMATS_CONVERT_SCHEMA_EVOLUTION_H
 #define TG_FORMATS_CONVERT_SCHEMA_EVOLUTION_H
 
@@ -26,8 +26,8 @@ struct schema_evolution *schema_evolution_open(const struct schema *schema,
 /* Accepts NULL. */
 void schema_evolution_close(struct schema_evolution *evolution);
 
-/* Why a field that the load does not know can get no column, as the rest of a sentence about the field.
- * NULL if it can. */
+/* Returns why an unknown field cannot become a column, or NULL if it can. The text follows the field's
+ * name in an error message. */
 const char *schema_evolution_refuse_name(const struct schema_evolution *evolution,
                                          struct slice name);
 
@@ -52,7 +52,7 @@ void schema_evolution_add_fields(struct schema_evolution *evolution, const struc
 
 /* ---- The result ---- */
 
-/* Whether a row needs more changes than are allowed. The result has none of them, nor any of later rows.
+/* Whether a row needs more changes than are allowed. The result omits those and later rows' changes.
  * If so, sets *line to the row's text, which is valid as long as its batch of rows, and `msg` to the error. */
 bool schema_evolution_is_exceeded(const struct schema_evolution *evolution, struct slice *line,
                                   struct tg_errmsg *msg);
