@@ -66,7 +66,7 @@ def missing_tests(text):
 
 
 def test_guarantees_name_their_tests():
-    text = (tide.SOURCE / "docs/guarantees.md").read_text().split("## Durability")[1]
+    text = (tide.SOURCE / "docs/guarantees.md").read_text().split("## Assumptions")[1]
     assert missing_tests(text) == []
 
 
