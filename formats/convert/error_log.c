@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,6 +31,7 @@ struct error_logs {
     char *dir;
     struct clock *clock;
     struct random_source *random;
+    _Atomic uint64_t expiry_us; /* of the oldest file, or UINT64_MAX; read without the lock */
     pthread_mutex_t lock;
     uint32_t count; /* oldest first */
     uint64_t bytes;
@@ -54,6 +56,16 @@ static int compare_names(const void *a, const void *b)
     return strcmp(((const struct entry *)a)->name, ((const struct entry *)b)->name);
 }
 
+static uint64_t expiry_of(const struct entry *entry)
+{
+    return strtoull(entry->name, NULL, 16) + ERROR_LOG_KEEP_US;
+}
+
+static void update_expiry(struct error_logs *logs)
+{
+    atomic_store(&logs->expiry_us, logs->count > 0 ? expiry_of(&logs->entries[0]) : UINT64_MAX);
+}
+
 static void remove_oldest(struct error_logs *logs, uint32_t count)
 {
     char path[PATH_BYTES];
@@ -75,8 +87,7 @@ static void evict(struct error_logs *logs, uint64_t bytes)
     uint64_t left = logs->bytes;
 
     while (drop < logs->count) {
-        uint64_t created_us = strtoull(logs->entries[drop].name, NULL, 16);
-        bool expired = created_us + ERROR_LOG_KEEP_US < now;
+        bool expired = expiry_of(&logs->entries[drop]) < now;
         if (!expired && logs->count - drop < ERROR_LOG_FILES_MAX &&
             left + bytes <= ERROR_LOG_TOTAL_BYTES_MAX)
             break;
@@ -85,6 +96,7 @@ static void evict(struct error_logs *logs, uint64_t bytes)
     }
     if (drop > 0)
         remove_oldest(logs, drop);
+    update_expiry(logs);
 }
 
 /* Indexes the files of an earlier run. Unrelated files are ignored. */
@@ -137,6 +149,18 @@ void error_logs_close(struct error_logs *logs)
     pthread_mutex_destroy(&logs->lock);
     free(logs->dir);
     free(logs);
+}
+
+bool error_logs_has_expired(const struct error_logs *logs)
+{
+    return atomic_load(&logs->expiry_us) < clock_wall_us(logs->clock);
+}
+
+void error_logs_remove_expired(struct error_logs *logs)
+{
+    pthread_mutex_lock(&logs->lock);
+    evict(logs, 0);
+    pthread_mutex_unlock(&logs->lock);
 }
 
 int error_logs_read(struct error_logs *logs, const char *name, struct buf *out)
@@ -303,6 +327,7 @@ const char *error_log_finish(struct error_log *log)
         memcpy(log->name, entry->name, NAME_LEN + 1);
         logs->bytes += entry->bytes;
         logs->count++;
+        update_expiry(logs);
     } else {
         log_warn("error_log", "could not write error log path=%s", log_quote(path));
     }

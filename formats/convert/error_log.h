@@ -29,6 +29,10 @@ struct error_logs;
 int error_logs_open(const char *dir, struct clock *clock, struct random_source *random,
                     struct error_logs **logs, struct tg_errmsg *msg);
 void error_logs_close(struct error_logs *logs);
+/* Whether a file is older than ERROR_LOG_KEEP_US. Never blocks. */
+bool error_logs_has_expired(const struct error_logs *logs);
+/* Deletes those files, which have rows of input. Blocks on the disk. */
+void error_logs_remove_expired(struct error_logs *logs);
 /* Appends the file that ErrorURL names to `out`. Returns 0, TG_NOT_FOUND, TG_IO or TG_NOMEM. */
 int error_logs_read(struct error_logs *logs, const char *name, struct buf *out);
 

@@ -101,6 +101,27 @@ static void remember_coordinators(struct participant_core *core,
     loop_work_start(core->env.loop, &core->save_known);
 }
 
+static void remove_error_logs(struct loop_work *work)
+{
+    error_logs_remove_expired(((struct participant_core *)work->data)->loads.errors);
+}
+
+static void on_error_logs_removed(struct loop_work *work)
+{
+    ((struct participant_core *)work->data)->is_removing_error_logs = false;
+}
+
+/* Deletes expired error logs on a worker, so that a busy disk does not delay heartbeats. */
+static void expire_error_logs(struct participant_core *core)
+{
+    if (core->is_removing_error_logs || !error_logs_has_expired(core->loads.errors))
+        return;
+    core->is_removing_error_logs = true;
+    core->remove_error_logs =
+        (struct loop_work){.work = remove_error_logs, .done = on_error_logs_removed, .data = core};
+    loop_work_start(core->env.loop, &core->remove_error_logs);
+}
+
 static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
 {
     struct participant_core *core = data;
@@ -134,6 +155,7 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
     rowset_store_set_low_water(core->store, reply->txn_low_water);
     load_lease_cache_trim(&core->load_leases, reply->txn_low_water);
     remember_coordinators(core, reply);
+    expire_error_logs(core);
     msg_heartbeat_reply_close(reply);
 }
 
@@ -424,7 +446,6 @@ void participant_core_close_workers(struct participant_core *core)
 {
     load_context_close(&core->loads);
     thread_pool_close(core->loads.helpers);
-    error_logs_close(core->loads.errors);
     scrubber_close(core->scrubber);
     cloner_close(core->cloner);
     clone_source_close(core->source);
@@ -450,6 +471,7 @@ void participant_core_close_store(struct participant_core *core)
 void participant_core_close(struct participant_core *core)
 {
     load_lease_cache_close(&core->load_leases);
+    error_logs_close(core->loads.errors);
     live_requests_close(core->requests);
     tablet_set_close(core->tablets);
 }

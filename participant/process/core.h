@@ -58,6 +58,8 @@ struct participant_core {
     struct known_coordinators known; /* the loop's, except while is_saving_known */
     struct loop_work save_known;
     bool is_saving_known;
+    struct loop_work remove_error_logs;
+    bool is_removing_error_logs;
     struct peer_clients *peers;
     struct peer_monitor monitor;
     struct registration *registration;

@@ -5,6 +5,7 @@
 import json
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
@@ -442,3 +443,23 @@ def test_concurrent_loads_get_distinct_instants(cluster):
         times += [i["completed_us"] for i in instants(c, table)]
     assert len(times) == loads
     assert len(set(times)) == len(times)
+
+
+def test_error_logs_expire_on_an_idle_node(cluster):
+    """An error log has rows of the input, so it must not wait for another failed load."""
+    c = cluster(1, 1)
+    clocks = Clocks(c)
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (k INT NOT NULL) DUPLICATE KEY(k)")
+    logs = Path(c.participants[0].data, "error_log")
+
+    def write_log():
+        before = set(logs.iterdir())
+        assert c.load("t", "secret\n")["Status"] == "Fail"
+        return set(logs.iterdir()) - before
+
+    assert write_log()
+    clocks.set(c.participants[0], DAY)
+    young = write_log()
+    clocks.set(c.participants[0], 2 * DAY + HOUR)
+    wait_until("only the young log is left", lambda: set(logs.iterdir()) == young)
