@@ -108,6 +108,25 @@ bool reconcile_is_due(const struct mirror *m)
     return false;
 }
 
+/* Whether the table already has next_name in Tidegate. A RENAME that has failed with its leader may have
+ * taken effect, even after the error. */
+static bool has_next_name(const struct mirror *m, const struct mirror_table *table)
+{
+    const uint64_t id = copy_state_original(table).id;
+
+    return id != 0 && strcmp(table->name, table->next_name) != 0 &&
+           target_find(&m->target, table->next_name).id == id;
+}
+
+/* Records that the table has been renamed in Tidegate. The caller commits. */
+static void take_next_name(struct mirror *m, struct mirror_table *table)
+{
+    stop_classify(m, table, STEP_STATEMENT, 0);
+    memcpy(table->name, table->next_name, sizeof table->name);
+    table->is_leaving = false;
+    table->is_unsaved = true;
+}
+
 /* The name "" drops the table. One that cannot be renamed is dropped too, and then found as a new one. */
 static int follow_name(struct mirror *m, struct mirror_table *table, const char *name)
 {
@@ -129,16 +148,14 @@ static int follow_name(struct mirror *m, struct mirror_table *table, const char 
     const uint64_t id = copy_state_original(table).id;
     const bool is_first_copy = table->staging != NULL && !mirror_table_has_original(table);
     const bool is_intact = id != 0 && target_find(&m->target, table->name).id == id;
-    if (name[0] == '\0' || !(is_intact || is_first_copy) || is_taken(m, name))
+    const bool can_rename = name[0] != '\0' && (is_intact || is_first_copy) && !is_taken(m, name);
+    if (!can_rename && !has_next_name(m, table))
         return remove_table(m, table);
     if (is_intact)
         err = target_sql(&m->target, "ALTER TABLE", table->name, "RENAME TO", name);
     if (err != 0)
         return fail_to_leave(m, table, err);
-    stop_classify(m, table, STEP_STATEMENT, 0);
-    snprintf(table->name, sizeof table->name, "%s", name);
-    table->is_leaving = false;
-    table->is_unsaved = true;
+    take_next_name(m, table);
     if (mirror_table_is_altering(table) && !partitions_are_leaving(table))
         position_mark(table, TABLE_CURRENT, "");
     return position_commit(m);
@@ -311,11 +328,28 @@ static int compare_source(struct mirror *m)
                                                                               : err;
 }
 
+/* Records the renames that have taken effect although they were refused. */
+static int recover_renames(struct mirror *m)
+{
+    bool has_any = false;
+
+    FOR_EACH_TABLE (table, m) {
+        if (!has_next_name(m, table))
+            continue;
+        take_next_name(m, table);
+        has_any = true;
+    }
+    m->is_list_stale |= has_any; /* another table may be waiting for the old name */
+    return has_any ? position_commit(m) : 0;
+}
+
 /* Each write of the mirror adds one version, so any other write shows, even if it was concurrent. */
 static int compare_target(struct mirror *m)
 {
     int err = position_refresh(m);
 
+    if (err == 0)
+        err = recover_renames(m);
     for (struct mirror_table *table = m->tables; err == 0 && table != NULL; table = table->hh.next)
         err = partitions_recover(m, table);
     if (err != 0)

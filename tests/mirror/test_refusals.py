@@ -190,6 +190,19 @@ def test_refused_statement(m, proxy, change, refused):
     assert_recovers_without_a_copy(m)
 
 
+def test_refused_rename_takes_effect(m, proxy):
+    """A statement that has failed with its leader may still be applied."""
+    with proxy.refuse(b"`bad` RENAME TO"):
+        m.source("ALTER TABLE bad RENAME TO better; CREATE TABLE bad (k int PRIMARY KEY)")
+        tide.wait_until("it is postponed", lambda: "table bad is delayed" in m.log())
+        m.target("ALTER TABLE bad RENAME TO better")
+        m.source("INSERT INTO better VALUES (11); INSERT INTO bad VALUES (1)")
+        tide.wait_until("it has its name", lambda: "better" in m.states())
+        assert m.states()["better"] != "skipped"
+        m.wait_equal()
+    assert "needs a new copy" not in m.log()
+
+
 @pytest.mark.slow
 def test_lasting_refusal_stops_the_table_and_frees_the_slot(m, proxy, monkeypatch):
     monkeypatch.delenv("TIDEGATE_TEST_MIRROR_LASTING_MS")
