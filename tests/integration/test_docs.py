@@ -113,4 +113,7 @@ def test_demo(cluster):
     env = {"TIDEGATE_BIN": tide.BIN, "TMPDIR": c.top, "PORT_OFFSET": str(c.ports.offset)}
     tour = tide.run(tide.SOURCE / "scripts/demo", env=env)
     has_parquet = Path(tide.BIN, "tidegate-parquet").exists()
-    assert ("current snapshot in the Iceberg catalog: 4" in tour) == has_parquet
+    *_, total, retry, check, restore, failover, export = tour.splitlines()
+    assert "checks passed" in total and "committed once" in retry and "undone" in restore
+    assert "rejected a bad load" in check and "SIGKILL" in failover
+    assert ("An Iceberg table followed the commits" in export) == has_parquet
