@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """ClickHouse, embedded in this process by chDB: one copy, synced after inserts and merges."""
 
+import contextlib
 import re
 
 import chdb.session
@@ -48,6 +49,11 @@ class ClickHouse:
         """Formats all rows as CSV and discards them."""
         query = f"SELECT * FROM {dataset.name} INTO OUTFILE '/dev/null' APPEND FORMAT CSV"
         expect("rows read by ClickHouse", self.session.query(query).rows_read(), dataset.rows)
+
+    def read_iceberg(self, folder):
+        """Returns the current snapshot as an Arrow table."""
+        with contextlib.chdir(folder):  # ClickHouse reads only below its working directory
+            return self.session.query(f"SELECT * FROM icebergLocal('{folder}')", "ArrowTable")
 
     def stored_bytes(self, dataset, codec):
         self.load(dataset, codec, "LowCardinality({})")  # smaller, but slower to load

@@ -10,7 +10,7 @@ import deltalake
 import pyarrow as pa
 import pyarrow.csv
 
-from harness import expect
+from harness import expect, timed
 
 
 def read_csv(dataset):
@@ -57,6 +57,25 @@ class Delta:
         costs = time.perf_counter() - began, time.process_time() - cpu
         expect("rows in Delta Lake", table.to_pyarrow_dataset().count_rows(), sum(map(len, frames)))
         return costs
+
+    def merge_each(self, frames, key):
+        """Appends the first frame to a new table and merges the others, without syncs.
+
+        Yields the seconds of each write, and the table's rows after it.
+        """
+        shutil.rmtree(self.directory, ignore_errors=True)
+        table = deltalake.DeltaTable.create(self.directory, frames[0].schema)
+        same_key = " AND ".join(f"source.{name} = target.{name}" for name in key)
+
+        def append(frame):
+            deltalake.write_deltalake(table, frame, mode="append")
+
+        def merge(frame):
+            merger = table.merge(frame, same_key, source_alias="source", target_alias="target")
+            merger.when_matched_update_all().when_not_matched_insert_all().execute()
+
+        for index, frame in enumerate(frames):
+            yield timed(merge if index else append, frame), self.read(None)
 
     def overwrite(self, dataset):
         deltalake.write_deltalake(self.directory, read_csv(dataset), mode="overwrite")

@@ -32,6 +32,7 @@ COLD_LOADS = 4  # of BULK_ROWS each
 HISTORY_KEYS, REVISIONS = 1_000_000, 20
 ARCHIVED_LOADS = 20_000
 PYTHON_COMMITS = 300
+UPSERTS = 10_000  # of which a tenth have new keys
 # {(key model, PostgreSQL's standbys): {clients: target}}
 SMALL_TARGETS = {
     ("DUPLICATE", 2): {1: 1.0, 32: 1.6},
@@ -226,6 +227,53 @@ def python(run):
     work = f"{count} commits of 100 rows from Python"
     _, our_cpu, _, their_cpu = costs(pieces)
     return [*rows, row(work, "CPU s", our_cpu, delta.name, their_cpu, 0.333)]
+
+
+def scattered_upserts(frame, count):
+    """Returns upserts of random order lines of the frame, and the rows after those upserts."""
+    numbers = random.Random(0).sample(range(len(frame)), count)
+    changed, new = frame.take(numbers[count // 10 :]), frame.take(numbers[: count // 10])
+
+    def add(table, name, amount):
+        values = pyarrow.compute.add(table[name], amount)
+        return table.set_column(table.schema.get_field_index(name), name, values)
+
+    upserts = pa.concat_tables([add(changed, "quantity", 1), add(new, "linenumber", 100)])
+    kept = frame.join(upserts, list(datasets.LINEORDER.key), join_type="left anti")
+    return upserts, pa.concat_tables([kept, upserts])
+
+
+def to_lake(run):
+    """from a frame to a table in the lake, and upserts into that table (Delta Lake)"""
+    dataset = datasets.lineorder(run, run.scaled(BULK_ROWS))
+    ours, delta, reader = PythonClient(run), Delta(run), ClickHouse(run)
+    frame, order = read_csv(dataset), [(name, "ascending") for name in dataset.key]
+    upserts, merged = scattered_upserts(frame, run.scaled(UPSERTS))
+    expected = frame.sort_by(order), merged.sort_by(order)
+
+    def seconds(write_each):
+        """Returns the times of the append and of the upserts. Reading the lake is not timed."""
+        times, writes = [], write_each([frame, upserts], dataset.key)
+        for (elapsed, table), rows in zip(writes, expected, strict=True):
+            is_equal = table.cast(rows.schema).sort_by(order).equals(rows)
+            expect(f"the lake equals the source after write {len(times) + 1}", is_equal, True)
+            times.append(elapsed)
+            run.settle()
+        return times
+
+    modes = "copy-on-write", "merge-on-read"
+    sides = {mode: partial(ours.export_each, mode, reader.read_iceberg) for mode in modes}
+    sides[delta.name] = delta.merge_each
+    samples = run.alternate({name: partial(seconds, side) for name, side in sides.items()})
+
+    def line(work, mode, step):
+        our_s, their_s = ([times[step] for times in samples[side]] for side in (mode, delta.name))
+        return row(work, "s", our_s, delta.name, their_s)
+
+    return [
+        line("a frame into the lake", modes[0], 0),
+        *(line(f"{len(upserts):,} upserts into the lake, {mode}", mode, 1) for mode in modes),
+    ]
 
 
 def decisions(run):
@@ -457,6 +505,7 @@ if __name__ == "__main__":
         archive,
         small,
         python,
+        to_lake,
         buckets,
         decisions,
         gets,

@@ -1,11 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """The package in client/python, with a single node that it starts itself."""
 
+import json
 import os
+import shutil
 import time
+import uuid
 
 import tidegate
-from harness import BIN, expect
+from harness import BIN, expect, timed, wait_until
+
+EXPORT_INTERVAL_S = 1
+EXPORT_WAIT_S = 600
+
+
+def current_snapshot(folder):
+    """The id of the snapshot that a reader of the Iceberg table finds."""
+    number = (folder / "metadata/version-hint.text").read_text().strip()
+    metadata = json.loads((folder / f"metadata/v{number}.metadata.json").read_text())
+    return metadata.get("current-snapshot-id")
 
 
 class PythonClient:
@@ -30,3 +43,25 @@ class PythonClient:
         expect("rows in Tidegate", count, sum(map(len, frames)))
         self.client.sql("DROP TABLE bench.frames FORCE")
         return seconds, cpu
+
+    def export_each(self, write_mode, read_iceberg, frames, key):
+        """Loads each frame into a new UNIQUE table that is exported to a folder.
+
+        Yields the seconds from the start of each load until its version is the current snapshot,
+        and what read_iceberg(folder) then returns.
+        """
+        folder = self.run.directory / f"node/exports/{uuid.uuid4()}"
+        self.client.load("bench.frames", frames[0].slice(0, 0), create=True, key=key)
+        self.client.sql(f"""CREATE EXPORT bench.frames ON frames TO '{folder}'
+            PROPERTIES ("interval" = "{EXPORT_INTERVAL_S}", "write_mode" = "{write_mode}")""")
+        wait_until("the first round", (folder / "metadata/version-hint.text").exists)
+
+        def load_and_export(frame):
+            version = self.client.load("bench.frames", frame).version
+            wait_until("the export", lambda: current_snapshot(folder) == version, EXPORT_WAIT_S)
+
+        for frame in frames:
+            yield timed(load_and_export, frame), read_iceberg(folder)
+        self.client.sql("STOP EXPORT bench.frames")
+        self.client.sql("DROP TABLE bench.frames FORCE")
+        shutil.rmtree(folder)
