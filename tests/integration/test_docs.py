@@ -2,7 +2,8 @@
 """Runs the demo, and every command in the ```sh blocks of the documentation, in order.
 
 A command must succeed unless it ends with a comment whose last word is "fails" or "refused".
-Other blocks (```text for output, ```console for commands that cannot run here) are ignored."""
+Other blocks (```text for output, ```console for commands that cannot run here) are ignored,
+except that the README's output is compared."""
 
 import contextlib
 import re
@@ -35,12 +36,14 @@ def commands(document):
 
 
 def run_commands(script, c, foreground):
-    """`tidegate start` runs until a `cluster start`, or until the ExitStack `foreground` closes."""
+    """Returns the output of all commands.
+
+    `tidegate start` runs until a `cluster start`, or until the ExitStack `foreground` closes."""
     state = f"{c.top}/variables"  # carries shell variables from one command to the next
     prologue = (
         f"set -a; . {state} 2>/dev/null; PATH={tide.BIN}:$PATH; trap 'export -p >{state}' EXIT\n"
     )
-    node_down = False
+    node_down, output = False, ""
     for command in script:
         if start := re.fullmatch(r"build/bin/tidegate start --dir /tmp/(\S+)", command):
             foreground.enter_context(SingleNode(c, folder=f"{c.top}/{start[1]}"))
@@ -60,6 +63,8 @@ def run_commands(script, c, foreground):
         should_fail = EXPECTED_FAILURE.search(command) or node_down and "cluster status" in command
         failed = result.returncode != 0 or ERROR_RESPONSE.search(result.stdout)
         assert bool(failed) == bool(should_fail), f"$ {command}\n{result.stdout}"
+        output += result.stdout
+    return output
 
 
 # A page that starts a cluster -> the pages whose examples use that cluster before it is stopped.
@@ -99,7 +104,11 @@ def test_examples(cluster, page):
     stop = max((i for i, line in enumerate(script) if "cluster stop" in line), default=len(script))
     script[stop:stop] = [command for other in PAGES[page] for command in commands(other)]
     with contextlib.ExitStack() as foreground:
-        run_commands(script, cluster(start=False), foreground)
+        output = run_commands(script, cluster(start=False), foreground)
+    if page == "README.md":
+        text = (tide.SOURCE / page).read_text()
+        shown = re.findall(r"^```sh\n[^`]*```\n\n```text\n([^`]*)```", text, re.M)
+        assert shown and [block for block in shown if block not in output] == [], output
 
 
 @pytest.mark.convention

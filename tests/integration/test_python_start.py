@@ -191,6 +191,8 @@ def test_fixture(tmp_path):
 
 @pytest.mark.long
 @pytest.mark.parametrize("page", ["README.md", "docs/operate/single-node.md"])
-def test_documented_start(tmp_path, page):
+def test_documented_start(tmp_path, capsys, page):
     exec(python_blocks(page)[0].replace("/tmp/", f"{tmp_path}/"), {})
     assert json.loads((tmp_path / "tide-python/cluster.json").read_text())["participants"]
+    if page == "README.md":
+        assert f"```text\n{capsys.readouterr().out}```" in (tide.SOURCE / page).read_text()

@@ -90,7 +90,7 @@ def load_zabbix(m):
 def test_zabbix_needs_only_the_command_of_the_readme(postgres, cluster, tmp_path):
     c = cluster(1, 1, participant=[f"export_folders={tmp_path}"])
     readme, lake = (tide.SOURCE / "README.md").read_text(), tmp_path / "lake"
-    flags = re.search(r"^\$ \S*tidegate mirror \S+ \S+ (.*)", readme, re.M)[1].split()
+    flags = re.search(r"^\$ \S*tidegate mirror \S+ \S+ (.*) &$", readme, re.M)[1].split()
     kinds = ["stored", "virtual"] if postgres.version >= 18 else ["stored"]
     unsent = f"{kinds[-1]}_lines"
     with contextlib.closing(Mirrored(postgres, c)) as m:
@@ -125,4 +125,22 @@ def test_zabbix_needs_only_the_command_of_the_readme(postgres, cluster, tmp_path
         difference = describe_difference(tables, expected)
         assert not difference, difference
         m.run("--verify")
+        assert child.poll() is None
+
+
+@pytest.mark.parquet
+def test_the_commands_of_the_readme_print_what_it_shows(postgres, cluster, tmp_path):
+    c = cluster(1, 1, participant=[f"export_folders={tmp_path}"])
+    readme = (tide.SOURCE / "README.md").read_text().replace("/tmp/tide/exports", str(tmp_path))
+    command = r"^\$ \S*tidegate mirror \S+ \S+ ([^&#\n]*).*\n(?:\.\.\. )?(.*)"
+    (start_flags, copied), (verify_flags, verified) = re.findall(command, readme, re.M)
+    with contextlib.closing(Mirrored(postgres, c)) as m:
+        m.source(
+            "CREATE TABLE customers (id int PRIMARY KEY, name text)",
+            "INSERT INTO customers SELECT i, md5(i::text) FROM generate_series(1, 1000) i",
+        )
+        child = m.start(*start_flags.split())
+        tide.wait_until("the table is copied", lambda: copied in m.log())
+        assert verified in m.run(*verify_flags.split())
+        tide.wait_until("the set is written", (tmp_path / "crm/_tidegate/set.json").exists)
         assert child.poll() is None
