@@ -324,6 +324,13 @@ groups:
           summary: After a new snapshot of Debezium, a table may have rows that its source has deleted.
           runbook: docs/operate/monitoring.md#tidegateroutineloadnewsnapshot
 
+      - alert: TidegateRoutineLoadColumnsUnfilled
+        expr: tidegate_routine_load_unfilled_columns > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A job for Debezium has added columns, in which earlier rows may lack the source's values.
+          runbook: docs/operate/monitoring.md#tidegateroutineloadcolumnsunfilled
+
       - alert: TidegateRoutineLoadLagging
         expr: tidegate_routine_load_lag > 1000000
         for: 15m

@@ -462,6 +462,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_routine_load_unfilled_columns{cluster="bad"}
+        values: 2+0x60
+      - series: tidegate_routine_load_unfilled_columns{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateRoutineLoadColumnsUnfilled", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_routine_load_lag{cluster="bad"}
         values: 2000000+0x60
       - series: tidegate_routine_load_lag{cluster="good"}

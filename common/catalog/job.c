@@ -30,6 +30,7 @@ RECORD_DEFINE(job_counts, JOB_COUNTS_FIELDS, );
 RECORD_DEFINE(job_batch, JOB_BATCH_FIELDS, );
 RECORD_DEFINE(job_path, JOB_PATH_FIELDS, .validate = has_url);
 RECORD_DEFINE(job_target, JOB_TARGET_FIELDS, );
+RECORD_DEFINE(unfilled_columns, UNFILLED_COLUMNS_FIELDS, );
 RECORD_DEFINE(job_limits, JOB_LIMITS_FIELDS, );
 RECORD_DEFINE(export_progress, EXPORT_PROGRESS_FIELDS, );
 RECORD_DEFINE(export_point, EXPORT_POINT_FIELDS, );
@@ -134,6 +135,22 @@ bool job_target_is_avro(const struct job_target *target)
     const char *format = properties_get(&target->headers, "format");
 
     return format != NULL && strcasecmp(format, "avro") == 0;
+}
+
+void job_add_unfilled_column(struct job *job, const char *name)
+{
+    struct unfilled_columns *unfilled = &job->unfilled;
+    struct buf names = BUF_INIT;
+
+    buf_printf(&names, "%s%s", unfilled->names, unfilled->named > 0 ? ", " : "");
+    ascii_backquote(name, &names);
+    TG_CHECK_MEMORY(buf_cstr(&names) != NULL);
+    if (names.len < sizeof unfilled->names) {
+        memcpy(unfilled->names, names.data, names.len + 1);
+        unfilled->named++;
+    }
+    unfilled->count++;
+    buf_close(&names);
 }
 
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts)

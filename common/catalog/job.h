@@ -20,6 +20,7 @@ enum {
     EXPORT_FOLDER_BYTES = NAME_BYTES + 21, /* a table's name, a separator and its id */
     EXPORT_EXCLUDED_BYTES = 8192,
     UNKNOWN_NAMES_BYTES = 128,
+    UNFILLED_NAMES_BYTES = 256,
     JOB_RATIO_ONE = 1000000000
 };
 
@@ -122,6 +123,14 @@ RECORD_DECLARE(job_target, JOB_TARGET_FIELDS);
     F(SINCE(4, RANGE(uint32_t, 0, JOB_CHANGES_MAX)), changes_left) /* how many */
 RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
 
+/* The columns that a job for change events has added, and in which earlier rows have NULL although their
+ * source may have a value. They are reported until the user dismisses them. */
+#define UNFILLED_COLUMNS_FIELDS(F)                                                \
+    F(UINT(uint32_t), count)                                                      \
+    F(UINT(uint32_t), named)              /* how many of them fit into `names` */ \
+    F(CHARS(UNFILLED_NAMES_BYTES), names) /* as they were added, quoted, separated by commas */
+RECORD_DECLARE(unfilled_columns, UNFILLED_COLUMNS_FIELDS);
+
 /* The subfolder through which readers open a table once another table has the name of its folder. */
 #define EXPORT_ALIAS "renamed"
 
@@ -207,7 +216,8 @@ RECORD_DECLARE(job_export, JOB_EXPORT_FIELDS);
     /* Routine Load. */                                                                            \
     F(SINCE(4, RECORD(job_counts)), recent_losses) /* of lossy batches, while job_is_lossy */      \
     F(SINCE(4, RECORD(message_summary)), summary)                                                  \
-    F(SINCE(4, UINT(uint32_t)), partition_limit) /* use job_partition_limit() */
+    F(SINCE(4, UINT(uint32_t)), partition_limit) /* use job_partition_limit() */                   \
+    F(SINCE(4, RECORD(unfilled_columns)), unfilled)
 RECORD_DECLARE(job, JOB_FIELDS);
 
 static inline bool job_has_ended(const struct job *job)
@@ -282,6 +292,8 @@ bool job_has_envelope(const struct job *job);
 /* True if the messages are Avro. Since feature level 4. */
 bool job_target_is_avro(const struct job_target *target);
 void job_counts_add(struct job_counts *sum, const struct job_counts *counts);
+/* Adds a column to job->unfilled. */
+void job_add_unfilled_column(struct job *job, const char *name);
 /* Appends the first few paths of jsonpaths that have stopped matching, separated by commas. */
 void job_print_unmatched_paths(const struct job *job, struct buf *out);
 /* True for every source property that is not known to be harmless. Apply removes these from a

@@ -30,7 +30,9 @@ RECORD_DECLARE(column_change, COLUMN_CHANGE_FIELDS);
     /* The table keeps its dialect, and in MySQL's a MODIFY replaces the whole definition. */     \
     F(SINCE(3, BOOL), follows_dialect)                                                            \
     F(SINCE(4, BOOL), sets_exact)                                                                 \
-    F(SINCE(4, RANGE(uint8_t, 0, EXACT_FULL)), exact)
+    F(SINCE(4, RANGE(uint8_t, 0, EXACT_FULL)), exact)                                             \
+    /* Only from a job's task: its batch has rows before the one that needs the new columns. */   \
+    F(SINCE(4, BOOL), follows_rows)
 RECORD_DECLARE(schema_change, SCHEMA_CHANGE_FIELDS);
 
 /* Applies the clauses in order to a copy of a schema that already has its new id. `now_us` is the Unix

@@ -8,6 +8,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/base64.h"
+#include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/utf8.h"
 #include "common/types/type_binary.h"
@@ -599,45 +600,37 @@ static bool is_from_source(const struct row_mapping *m, const struct row_field *
            column->default_kind != DEFAULT_AUTO_INCREMENT;
 }
 
-static bool has_member(const struct json_value *row, const char *wanted)
-{
-    const struct json_value *value;
-    struct json_iter members;
-    struct slice name;
-
-    for (json_iter_init(&members, row); json_iter_member(&members, &name, &value);)
-        if (ascii_equal_nocase(name, wanted))
-            return true;
-    return false;
-}
-
-/* Debezium does not announce a rename. A new column for the new name would lack the values of all
- * earlier rows, so a field is not taken for new if it has the place of a column that the row lacks.
- * That can be any column after the previous field's, since the table appends those that the source inserts. */
+/* Fails if the row has a new field and lacks a column, since Debezium does not announce a rename. A new
+ * column for the new name would lack the values of all earlier rows. The field's position tells
+ * nothing, because the table's columns need not be in the order of the source's. */
 static int check_no_rename(struct decoder *d, const struct json_value *row)
 {
     const struct row_mapping *m = d->mapping;
+    bool is_in_row[COLUMNS_MAX] = {false}; /* by target; the table's columns are the first */
+    struct slice name, new_name = {0};
     const struct json_value *value;
     struct json_iter members;
-    struct slice name;
     uint32_t next = 0;
-    const struct row_field *checked = m->fields + m->field_count; /* the row has all from here on */
 
     json_iter_init(&members, row);
     while (members.left <= COLUMNS_MAX && json_iter_member(&members, &name, &value)) {
-        if (find_column(m, name, &next) != NULL)
-            continue;
-        const struct row_field *first = &m->fields[next % m->field_count], *field = first;
-        while (field < checked && (!is_from_source(m, field) || has_member(row, field->name)))
-            field++;
-        if (field < checked)
-            return tg_fail(d->msg, TG_INVALID,
-                           "the new field `%.*s` has the place of column `%s`, which the event "
-                           "lacks, so the source may have renamed that; rename the column with "
-                           "ALTER TABLE, or else add the new one",
-                           SHOWN(name), field->name);
-        checked = MIN(checked, first);
+        const struct row_target *column = find_column(m, name, &next);
+
+        if (column != NULL) {
+            TG_CHECK(column - m->targets < COLUMNS_MAX);
+            is_in_row[column - m->targets] = true;
+        } else if (new_name.len == 0) {
+            new_name = name;
+        }
     }
+    for (uint32_t i = 0; new_name.len > 0 && i < m->field_count; i++)
+        if (is_from_source(m, &m->fields[i]) && !is_in_row[m->fields[i].target])
+            return tg_fail(
+                d->msg, TG_INVALID,
+                "the event has the new field `%.*s` and lacks column `%s`, so the source "
+                "may have renamed a column; with ALTER TABLE, rename or drop the column "
+                "as the source did, or else add the new one and fill its earlier rows",
+                SHOWN(new_name), m->fields[i].name);
     return 0;
 }
 

@@ -40,6 +40,9 @@ struct schema_evolution {
     uint32_t count;
     uint32_t count_before_row;
     bool is_in_row;
+    bool has_begun_row;       /* with or without a schema */
+    bool has_earlier_row;     /* than the one that is examined */
+    bool follows_rows;        /* a column is added for a row that is not the first */
     char excess[NAME_BYTES];  /* the first field whose change is not allowed, or "" */
     struct slice excess_line; /* of its row, once that has ended */
     struct connect_type declared;
@@ -184,6 +187,7 @@ static void add_column(struct schema_evolution *e, struct slice name, const stru
     ascii_copy(text, sizeof text, name);
     growing_type_open(&change->added, text, tree, false);
     change->is_instant = is_instant;
+    e->follows_rows |= e->has_earlier_row;
 }
 
 /* Call it after anything that may have widened the column. */
@@ -212,6 +216,7 @@ static void finish_row(struct schema_evolution *e, struct slice line)
         e->excess_line = line;
     }
     e->count_before_row = e->count;
+    e->has_earlier_row = true;
 }
 
 /* ---- Rows with a schema ---- */
@@ -256,6 +261,8 @@ void schema_evolution_begin_row(struct schema_evolution *e, const struct json_va
 
     TG_CHECK(!e->is_in_row);
     e->is_in_row = has_any_column(e->schema, fields);
+    e->has_earlier_row |= e->is_in_row && e->has_begun_row;
+    e->has_begun_row = true;
     if (!e->is_in_row)
         return;
     for (uint32_t i = 0; i < e->schema->column_count; i++)
@@ -319,6 +326,7 @@ void schema_evolution_add_fields(struct schema_evolution *e, const struct field_
         }
         finish_row(e, rows->lines[row]);
     }
+    e->has_earlier_row |= count > 0;
 }
 
 /* ---- The result ---- */
@@ -379,7 +387,8 @@ int schema_evolution_describe(const struct schema_evolution *e, struct schema_ch
                               struct tg_errmsg *msg)
 {
     TG_CHECK(e->count > 0);
-    *change = (struct schema_change){.count = e->count, .follows_dialect = true};
+    *change = (struct schema_change){
+        .count = e->count, .follows_dialect = true, .follows_rows = e->follows_rows};
     change->list = tg_must_calloc(e->count, sizeof *change->list);
     for (uint32_t i = 0; i < e->count; i++) {
         const struct change *wanted = &e->changes[i];

@@ -173,16 +173,18 @@ static int set_export_property(const struct named_text *property, struct job *jo
     return set(&job->source, property, msg);
 }
 
-/* Ends the report of a new snapshot. The property is not stored, so later snapshots are reported. */
+/* Ends the reports of a new snapshot, and of the columns that need one. The property is not stored, so
+ * later snapshots and columns are reported. */
 static int dismiss_snapshot(const char *value, struct job *job, struct tg_errmsg *msg)
 {
     if (!is_in(value, "true") || job->id == 0)
         return tg_fail(
             msg, TG_INVALID,
             "invalid 'dismiss_snapshot' for job %s; it can only be set to true, with ALTER "
-            "ROUTINE LOAD, to end the report of a new snapshot",
+            "ROUTINE LOAD, to end the reports of a new snapshot and of unfilled columns",
             job->name);
     message_summary_dismiss_snapshot(&job->summary);
+    job->unfilled = (struct unfilled_columns){0};
     return 0;
 }
 

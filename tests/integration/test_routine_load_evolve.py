@@ -9,8 +9,9 @@ import pytest
 import iceberg_table
 import kafka_mock
 import tide
-from routine_load import REJECTED, Job, start
+from routine_load import REJECTED, Job, start, wait_reports
 from test_erasure import export, objects
+from test_job_losses import gauge
 
 
 @pytest.fixture
@@ -122,7 +123,7 @@ def test_change_events_add_and_widen_columns(cluster, broker):
         "('enable_unique_key_merge_on_write' = 'true', 'function_column.sequence_col' = 'seq')"
     )
     job = Job(c, broker.address, "t", envelope="debezium", evolve="true")
-    job.wait_paused("offset 2: the new field `m` has the place of column `n`")
+    job.wait_paused("offset 2: the event has the new field `m` and lacks column `n`")
     c.sql("ALTER TABLE d.t RENAME COLUMN n m")
     job.control("RESUME")
     job.wait_keys([1, 2, 3])
@@ -150,8 +151,51 @@ def test_backlog_adds_a_column_and_renames_it(cluster, broker, has_schema):
     source = {"kafka_topic": "events"}
     job = Job(c, broker.address, "t", source=source, envelope="debezium", evolve="true")
     row = job.wait("it stops", lambda r: r["State"] == "PAUSED" or r["Progress"].get("0") == "1")
-    assert "`new` has the place of column `old`" in row["ReasonOfStateChanged"], scan(c)
+    assert "`new` and lacks column `old`" in row["ReasonOfStateChanged"], scan(c)
     c.sql("ALTER TABLE d.t RENAME COLUMN old new")
     job.control("RESUME")
     job.wait_keys([1, 2])
     assert scan(c) == [{"k": 1, "new": "a"}, {"k": 2, "new": "b"}]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_schema", [True, False])
+def test_columns_that_earlier_rows_lack_are_reported(cluster, broker, has_schema):
+    def send(topic, *rows):
+        types = {"k": {"type": "int32"}, "a": {"type": "string"}, "b": {"type": "string"}}
+        events = [event(row, **{name: types[name] for name in row}) for row in rows]
+        broker.produce(topic, [json.dumps(e if has_schema else e["payload"]) for e in events])
+
+    def follow(name, *rows):
+        broker.create_topic(name, 1)
+        send(name, *rows)
+        return Job(c, broker.address, name, envelope="debezium", evolve="true")
+
+    def dismiss(job):
+        job.control("PAUSE")
+        job.resume_with(dismiss_snapshot="true")
+        wait_reports(c, {})
+
+    c = cluster()
+    c.sql("CREATE DATABASE d")
+    for name in "empty", "copied":
+        c.sql(f"CREATE TABLE d.{name} (k INT PRIMARY KEY)")
+
+    # The table is still empty when it gets `b`, but the batch has an earlier row. No row lacks `a`.
+    job = follow("empty", {"k": 1, "a": "x"}, {"k": 2, "a": "x", "b": "y"})
+    job.wait_keys([1, 2])
+    wait_reports(c, {"columns_unfilled": "`b`"})
+    c.leader().kill()
+    c.coordinators[0].start()
+    c.wait_healthy()
+    wait_reports(c, {"columns_unfilled": "`b`"})
+    assert gauge(c, "unfilled_columns") == 1
+    dismiss(job)
+
+    # The job has loaded nothing yet, but the table has rows.
+    c.sql("INSERT INTO d.copied VALUES (1)")
+    job = follow("copied", {"k": 2, "a": "x"})
+    wait_reports(c, {"columns_unfilled": "`a`"})
+    send("copied", {"k": 3, "a": "x", "b": "y"})
+    wait_reports(c, {"columns_unfilled": "`a`, `b`"})
+    dismiss(job)

@@ -108,10 +108,11 @@ def messages(keys):
 
 def reports(c):
     """The detail of each loss that the status reports for a Routine Load, by the end of its name."""
+    endings = ("_losing_values", "_paths_unmatched", "_new_snapshot", "_columns_unfilled")
     return {
         problem["name"].removeprefix("routine_load_"): problem["tables"][0].get("detail")
         for problem in c.status("/api/status")["problems"]
-        if problem["name"].endswith(("_losing_values", "_paths_unmatched", "_new_snapshot"))
+        if problem["name"].endswith(endings)
     }
 
 

@@ -274,6 +274,38 @@ def test_new_snapshot(p):
     wait_reports(p.c, {})
 
 
+def test_defaults_of_new_columns_are_reported(p):
+    """Each column gives the earlier row a value. The schema shows no default for the last three."""
+    added = {
+        "constant": "int DEFAULT 5",
+        "required": "int NOT NULL DEFAULT 5",
+        "clock": "timestamp DEFAULT now()",
+        "volatile": "float8 DEFAULT random()",
+        "computed": "int DEFAULT (random() * 10)::int + 1",
+        "list": "int[] DEFAULT '{1}'",
+        "dropped": "int DEFAULT 5",
+    }
+    p.db.execute("CREATE TABLE grown (k INT PRIMARY KEY); INSERT INTO grown VALUES (1)")
+    p.c.sql("CREATE TABLE d.grown (k INT PRIMARY KEY)")
+    source = {"kafka_topic": "app.public.grown"}
+    job = Job(p.c, p.kafka.address, "grown", source=source, envelope="debezium", evolve="true")
+    p.restart_debezium()
+    p.worker.wait_until("the snapshot is loaded", lambda: p.c.scan("grown"))
+    for name, definition in added.items():
+        p.db.execute(f"ALTER TABLE grown ADD {name} {definition}")
+    p.db.execute("ALTER TABLE grown ALTER dropped DROP DEFAULT")
+    p.db.execute("INSERT INTO grown (k) VALUES (2)")
+    job.wait_keys([1, 2])
+    wait_reports(p.c, {"columns_unfilled": ", ".join(f"`{name}`" for name in added)})
+
+    p.restart_debezium(**{"snapshot.mode": "always"})
+    query = "SELECT constant, dropped FROM d.grown WHERE k = 1"
+    p.worker.wait_until("the row is filled", lambda: p.c.sql(query)["data"] == [[5, 5]])
+    job.control("PAUSE")
+    job.resume_with(dismiss_snapshot="true")
+    wait_reports(p.c, {})
+
+
 def test_remedies_of_the_guide(p):
     def skip(row):
         offset = int(re.search(r"offset (\d+)", row["ReasonOfStateChanged"])[1])

@@ -15,7 +15,7 @@ from confluent_kafka import Producer, admin
 import kafka_broker
 import tide
 from export_history import Export
-from routine_load import Job, pairs
+from routine_load import Job, pairs, wait_reports
 from token_server import TokenServer
 
 TOPIC = "orders"
@@ -231,5 +231,8 @@ def test_iceberg_equals_what_was_produced(cluster, kafka, tokens, registry, tmp_
     assert rows == source.expected(names)
     assert row["Statistic"]["errorRows"] == 0
     assert len(set(client.accepted)) > len(c.participants)
+    wait_reports(c, {"columns_unfilled": "`city`, `shipped`"})
+    job.control("PAUSE")
+    job.resume_with(dismiss_snapshot="true")
     tide.wait_until("the status is clean", lambda: c.status("/api/status")["problems"] == [])
     print(f"{len(rows)} rows from {sum(source.ends)} messages, with {len(client.tokens)} tokens")

@@ -336,6 +336,9 @@ void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
     SERIES(ROUTINE_LOAD, "tidegate_routine_load_new_snapshot", "gauge",
            "1 from a new snapshot of Debezium until it is dismissed",
            message_summary_has_new_snapshot(&job->summary));
+    SERIES(ROUTINE_LOAD, "tidegate_routine_load_unfilled_columns", "gauge",
+           "columns that a job for Debezium has added to earlier rows, until they are dismissed",
+           job->unfilled.count);
     SERIES(ROUTINE_LOAD, "tidegate_routine_load_task_failures_total", "counter", "failed tasks",
            job_daemon_find(daemon, job)->failures);
     SERIES(ROUTINE_LOAD, "tidegate_routine_load_lag", "gauge", "offsets that remain to be loaded",

@@ -5,9 +5,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "common/base/check.h"
-
 #include "common/base/ascii.h"
+#include "common/base/check.h"
 
 /* Appends an item such as "2 bad rows" to a list, unless the count is 0. */
 static void list_count(uint64_t count, const char *one, const char *several, struct buf *out)
@@ -29,6 +28,15 @@ void job_losses_describe(const struct job *job, struct buf *out)
     list_count(lost->changed, "value changed", "values changed", out);
     list_count(lost->unknown, "value of an unknown field ignored",
                "values of unknown fields ignored", out);
+}
+
+void job_losses_describe_unfilled(const struct job *job, struct buf *out)
+{
+    const struct unfilled_columns *unfilled = &job->unfilled;
+
+    buf_append_str(out, unfilled->names);
+    if (unfilled->count > unfilled->named)
+        buf_printf(out, " and %u more", unfilled->count - unfilled->named);
 }
 
 static void print_qualified(const struct database *db, const char *name, struct buf *out)

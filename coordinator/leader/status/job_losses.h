@@ -10,6 +10,9 @@
  * nothing for losses from before feature level 4. */
 void job_losses_describe(const struct job *job, struct buf *out);
 
+/* Lists job->unfilled, such as "`a`, `b` and 3 more". */
+void job_losses_describe_unfilled(const struct job *job, struct buf *out);
+
 /* The table of each Routine Load, sorted, so that a pass over the jobs does not compare all pairs. Starts
  * zeroed, is filled on first use, and is valid until the jobs change. The caller frees `ids`. */
 struct loaded_tables {

@@ -49,7 +49,7 @@ struct object_facts {
     bool has_expired; /* a precommit with rows, or those of a database that are not listed */
     bool blocks_rebucketing;
     bool is_paused, is_retrying, is_lossy, has_failed;
-    bool has_unmatched_paths, has_new_snapshot;
+    bool has_unmatched_paths, has_new_snapshot, has_unfilled_columns;
     uint64_t lag; /* in messages */
     bool export_fails;
     uint64_t export_late_s; /* beyond its interval */

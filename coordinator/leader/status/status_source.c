@@ -558,6 +558,11 @@ static void collect_losses(struct status_source *source, const struct state *sta
         add_job_with(source, catalog, job, (struct object_facts){.has_new_snapshot = true},
                      &detail);
     }
+    if (job->unfilled.count > 0) {
+        job_losses_describe_unfilled(job, &detail);
+        add_job_with(source, catalog, job, (struct object_facts){.has_unfilled_columns = true},
+                     &detail);
+    }
 }
 
 static void collect_jobs(struct status_source *source, const struct state *state,

@@ -208,6 +208,27 @@ static int check_clauses(const struct job *job, const struct table *table,
     return 0;
 }
 
+/* Whether the table has, or will get, rows from before the event that needs the change. A job reads its
+ * first batch in one task, in the order of the events, so no other task can have an earlier event. */
+static bool has_earlier_rows(const struct job *job, const struct table *table,
+                             const struct schema_change *change)
+{
+    for (uint32_t i = 0; i < table->partitions.count; i++)
+        if (table->partitions.list[i].changed != 0 || table->partitions.list[i].row_estimate > 0)
+            return true;
+    return job->batches > 0 || change->follows_rows;
+}
+
+/* Records the columns from the id `first_id` on as unfilled. Debezium sends no events for the rows to
+ * which ALTER TABLE gives a value, and no event tells whether it did: a schema omits some defaults, and
+ * the source may have dropped a default before the first event. So every new column counts. */
+static void note_unfilled_columns(struct job *job, const struct schema *schema, uint32_t first_id)
+{
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        if (schema->columns[i].id >= first_id)
+            job_add_unfilled_column(job, schema->columns[i].name);
+}
+
 /* Adds and widens the columns that a task has asked for. TG_REFUSED means that the job must pause.
  * After any other error, a new task tries again. */
 int apply_load_job_evolve(struct state *state, const struct command_job_step *command,
@@ -222,6 +243,9 @@ int apply_load_job_evolve(struct state *state, const struct command_job_step *co
         return tg_fail(&result->msg, TG_STALE, "the job has changed or ended meanwhile");
     if (txn_check_unpublished(state, table, &result->msg) != 0)
         return TG_BUSY;
+    const bool leaves_unfilled =
+        job_has_envelope(job) && has_earlier_rows(job, table, &command->change);
+    const uint32_t first_new_id = table->schema.next_column_id;
     int err =
         state_allows(state, job->owner, PRIV_ALTER, job->db, table->id)
             ? check_clauses(job, table, command, &count, &result->msg)
@@ -235,6 +259,8 @@ int apply_load_job_evolve(struct state *state, const struct command_job_step *co
         return err == TG_STALE ? err
                                : tg_wrap(&result->msg, TG_REFUSED,
                                          "could not alter table %s for new messages", table->name);
+    if (leaves_unfilled)
+        note_unfilled_columns(job, &table->schema, first_new_id);
     job->limits.changes_left -= count;
     state->growth_steps += count > 0;
     return 0;

@@ -35,6 +35,7 @@ static struct {
     const char *headers[5]; /* names and values */
     uint32_t allowed;
     struct buf out;
+    bool follows_rows; /* of the last change */
 } f;
 
 static int setup(void **state)
@@ -115,6 +116,7 @@ static void print_change(const struct schema *schema, const struct schema_evolut
     struct tg_errmsg msg;
 
     assert_int_equal(schema_evolution_describe(evolution, &change, &msg), 0);
+    f.follows_rows = change.follows_rows;
     assert_int_equal(schema_copy(schema, &altered), 0);
     if (schema_change_apply(&change, 0, true, &altered, &msg) != (int)change.count)
         fail_msg("%s", msg.text);
@@ -354,13 +356,46 @@ static void test_events_without_a_schema(void **state)
 static void test_renamed_field_is_not_new(void **state)
 {
     (void)state;
-    check_bad("a INT, b INT", BARE_EVENT("'x':1,'b':1"), "`x` has the place of column `a`");
-    check_bad("a INT", EVENT(FIELD("x", "int32"), "'x':null"), "`x` has the place of column `a`");
-    check_bad("a INT, added INT", BARE_EVENT("'x':1,'a':1"), "the place of column `added`");
-    CHECK("a INT, b INT", BARE_EVENT("'b':1,'x':'new'"), "x STRING");
+    check_bad("a INT", EVENT(FIELD("x", "int32"), "'x':null"), "`x` and lacks column `a`");
     CHECK("a INT, b INT", BARE_EVENT("'a':1,'x':'new','b':1"), "x STRING");
     CHECK("a INT, at DATETIME DEFAULT CURRENT_TIMESTAMP", BARE_EVENT("'a':1,'x':'new'"),
           "x STRING");
+}
+
+static void test_rename_is_noticed_in_any_order(void **state)
+{
+    static const char *const tables[] = {"a INT, b INT, c INT", "a INT, c INT, b INT",
+                                         "b INT, a INT, c INT", "b INT, c INT, a INT",
+                                         "c INT, a INT, b INT", "c INT, b INT, a INT"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {
+        check_bad(tables[i], BARE_EVENT("'x':1,'b':1,'c':1"), "`x` and lacks column `a`");
+        check_bad(tables[i], BARE_EVENT("'a':1,'x':1,'c':1"), "`x` and lacks column `b`");
+        check_bad(tables[i], BARE_EVENT("'a':1,'b':1,'x':1"), "`x` and lacks column `c`");
+        CHECK(tables[i], BARE_EVENT("'a':1,'b':1,'c':1,'x':'new'"), "x STRING");
+        CHECK(tables[i], BARE_EVENT("'a':1,'c':1"), "");
+    }
+}
+
+static void test_change_tells_whether_rows_precede_it(void **state)
+{
+#define OLD      EVENT(FIELD("v", "int32"), "'v':1")
+#define NEW      EVENT(FIELD("v", "int32") "," FIELD("x", "string"), "'v':1,'x':'a'")
+#define BARE_OLD BARE_EVENT("'v':1")
+#define BARE_NEW BARE_EVENT("'v':1,'x':'a'")
+    static const struct {
+        const char *messages;
+        bool follows_rows;
+    } cases[] = {{NEW "~" NEW, false},     {BARE_NEW "~" BARE_NEW, false},
+                 {OLD "~" NEW, true},      {BARE_OLD "~" BARE_NEW, true},
+                 {BARE_OLD "~" NEW, true}, {OLD "~" BARE_NEW, true}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        CHECK("v INT", cases[i].messages, "x STRING");
+        assert_int_equal(f.follows_rows, cases[i].follows_rows);
+    }
 }
 
 #define TEST(name, setup) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -379,6 +414,8 @@ int main(void)
         TEST(test_values_that_widen_nothing, setup_events),
         TEST(test_events_without_a_schema, setup_events),
         TEST(test_renamed_field_is_not_new, setup_events),
+        TEST(test_rename_is_noticed_in_any_order, setup_events),
+        TEST(test_change_tells_whether_rows_precede_it, setup_events),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The changes of a table that the tasks of a Routine Load ask for. */
+#include "coordinator/leader/status/job_losses.h"
 #include "tests/unit/coordinator/leader/job/job_fixture.h"
 
 #define EVOLVE "PROPERTIES ('evolve' = 'true', 'format' = 'json')"
+#define EVENTS "PROPERTIES ('evolve' = 'true', 'envelope' = 'debezium')"
 
 static const struct table *table(void)
 {
@@ -90,13 +92,60 @@ static void test_table_was_altered_meanwhile(void **state)
 static void test_new_field_of_an_event_needs_the_current_columns(void **state)
 {
     (void)state;
-    struct call *task =
-        start_routine(CREATE "PROPERTIES ('evolve' = 'true', 'envelope' = 'debezium')" KAFKA(""));
+    struct call *task = start_routine(CREATE EVENTS KAFKA(""));
     alter("ALTER TABLE t ADD COLUMN a INT");
     ask(task, COLUMN_ADD, "b");
     assert_false(has_column("b"));
     ask(take(TASK_LOAD), COLUMN_ADD, "b");
     assert_true(has_column("b"));
+}
+
+static void check_unfilled(const char *expected)
+{
+    struct buf detail = BUF_INIT;
+
+    job_losses_describe_unfilled(&coordinator_scene_state(&f.scene)->jobs.list[0], &detail);
+    assert_string_equal(buf_cstr(&detail), expected);
+    buf_close(&detail);
+}
+
+static void test_columns_of_earlier_rows_are_reported_until_dismissed(void **state)
+{
+    (void)state;
+    ask(start_routine(CREATE EVENTS KAFKA("")), COLUMN_ADD, "first");
+    check_unfilled("");
+    complete(take(TASK_LOAD), 10, 0);
+    ask(take(TASK_LOAD), COLUMN_ADD, "a");
+    ask(take(TASK_LOAD), COLUMN_ADD, "b");
+    ask(take(TASK_LOAD), COLUMN_ADD, "b");
+    ask(take(TASK_LOAD), COLUMN_MODIFY, "first");
+    sql("PAUSE ROUTINE LOAD FOR j");
+    sql(ALTER EVENTS);
+    check_unfilled("`a`, `b`");
+    sql(ALTER "PROPERTIES ('dismiss_snapshot' = 'true')");
+    check_unfilled("");
+}
+
+static void test_other_jobs_report_no_columns(void **state)
+{
+    (void)state;
+    complete(start_routine(CREATE EVOLVE KAFKA("")), 10, 0);
+    ask(take(TASK_LOAD), COLUMN_ADD, "a");
+    assert_true(has_column("a"));
+    check_unfilled("");
+}
+
+static void test_report_of_columns_is_bounded(void **state)
+{
+    struct job job = {0};
+    struct buf detail = BUF_INIT;
+
+    (void)state;
+    for (int i = 0; i < 1000; i++)
+        job_add_unfilled_column(&job, "column");
+    job_losses_describe_unfilled(&job, &detail);
+    assert_non_null(strstr(buf_cstr(&detail), "`column`, `column` and 975 more"));
+    buf_close(&detail);
 }
 
 static void test_tasks_cannot_exceed_the_limit_together(void **state)
@@ -189,6 +238,9 @@ int main(void)
         TEST(test_batch_is_repeated_with_the_new_column),
         TEST(test_table_was_altered_meanwhile),
         TEST(test_new_field_of_an_event_needs_the_current_columns),
+        TEST(test_columns_of_earlier_rows_are_reported_until_dismissed),
+        TEST(test_other_jobs_report_no_columns),
+        TEST(test_report_of_columns_is_bounded),
         TEST(test_tasks_cannot_exceed_the_limit_together),
         TEST(test_old_tasks_change_nothing),
         TEST(test_refused_change_pauses_the_job),
