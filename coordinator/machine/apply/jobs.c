@@ -105,7 +105,7 @@ static int check_quality(const struct job *job, const struct job_counts *counts,
                                                  (__uint128_t)rows * job->limits.error_ratio))
         return tg_fail(msg, TG_DATA_QUALITY,
                        DORIS_DATA_QUALITY "too many filtered rows: %" PRIu64 " of %" PRIu64
-                                          "; see the error log, and raise %s to skip them",
+                                          ", which is more than %s allows; see the error log",
                        errors, rows, too_many ? "max_error_number" : "max_filter_ratio");
     return 0;
 }
