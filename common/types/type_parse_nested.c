@@ -10,12 +10,21 @@
 #include "common/base/utf8.h"
 #include "common/types/type_internal.h"
 #include "common/types/type_nested_default.h"
+#include "common/types/type_nested_unknown.h"
 #include "common/types/type_reshape.h"
 #include "common/types/type_tree.h"
+
+/* The state of type_nested_find_unknown. */
+struct unknown_search {
+    type_unknown_member *found;
+    void *ctx;
+    struct buf path; /* of the current STRUCT */
+};
 
 struct parser {
     const struct type_rules *rules;
     struct buf *out;
+    struct unknown_search *search; /* may be NULL */
     bool is_default;
     bool lossy;     /* an element became null or was truncated */
     bool rounded;   /* an element was, or was left out; see type_rules.notes_rounding */
@@ -411,6 +420,45 @@ static bool match_numbered(struct parser *p, const struct type_node *node, struc
     return true;
 }
 
+/* Appends a name to the path of the search, if there is one. Returns the length for leave_field. */
+static size_t enter_field(struct parser *p, struct slice name)
+{
+    if (p->search == NULL)
+        return 0;
+    const size_t len = p->search->path.len;
+
+    buf_append_u8(&p->search->path, '.');
+    buf_append(&p->search->path, name.data, name.len);
+    return len;
+}
+
+static void leave_field(struct parser *p, size_t len)
+{
+    if (p->search != NULL)
+        p->search->path.len = len;
+}
+
+/* Passes the named items for which the STRUCT has no field to the search. */
+static void report_unknown(struct parser *p, const struct type_node *node, struct items items)
+{
+    struct slice item, name;
+    uint32_t at = 0;
+
+    while (next_item(p, &items, &item)) {
+        struct buf scratch = BUF_INIT;
+
+        if (split(&item, ':', &name) != SPLIT_MORE || (at = find_field(p, node, name, at)) != 0 ||
+            is_null(item))
+            continue;
+        unquote(p, &name, &scratch);
+        const size_t len = enter_field(p, name);
+
+        p->search->found(p->search->ctx, buf_slice(&p->search->path));
+        leave_field(p, len);
+        buf_close(&scratch);
+    }
+}
+
 /* A colon alone does not make an item a name and a value: times and addresses contain colons. */
 static bool match_fields(struct parser *p, const struct type_node *node, struct items items,
                          struct slice *values)
@@ -441,6 +489,8 @@ static bool match_fields(struct parser *p, const struct type_node *node, struct 
     }
     if (!any_known && (any_quoted ? match_numbered : match_by_position)(p, node, all, values))
         return true;
+    if (p->search != NULL && all_named && (any_known || any_quoted))
+        report_unknown(p, node, all);
     if (reason != NULL && (any_known || p->rules->only_fractions))
         note_omission(p, reason, dropped);
     return any_known && all_named && items.state == SPLIT_LAST;
@@ -462,7 +512,10 @@ static bool put_struct(struct parser *p, const struct type_node *node, struct it
 
         json_append_cstr(p->out, node[at].name);
         buf_append_u8(p->out, ':');
+        const size_t path_len = enter_field(p, slice_str(node[at].name));
+
         put_element(p, &node[at], value);
+        leave_field(p, path_len);
         buf_append_u8(p->out, ',');
         if (p->is_short && is_null(value)) {
             p->omitted += p->out->len - start;
@@ -513,4 +566,22 @@ enum type_parse_result type_parse_nested_default(struct slice text, const struct
     const struct type_rules rules = {.tree = tree};
 
     return parse(text, (struct parser){.rules = &rules, .out = out, .is_default = true});
+}
+
+int type_nested_find_unknown(struct slice text, const struct type_rules *rules, const char *column,
+                             type_unknown_member *found, void *ctx, bool *is_changed)
+{
+    struct unknown_search search = {.found = found, .ctx = ctx, .path = BUF_INIT};
+    struct type_rules lenient = *rules;
+    struct buf out = BUF_INIT;
+
+    lenient.ignores_unknown = true;
+    buf_append_str(&search.path, column);
+    *is_changed = parse(text, (struct parser){.rules = &lenient, .out = &out, .search = &search}) !=
+                  TYPE_PARSED;
+    const int err = out.err != 0 || search.path.err != 0 ? TG_NOMEM : 0;
+
+    buf_close(&out);
+    buf_close(&search.path);
+    return err;
 }

@@ -12,6 +12,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "formats/arrow/arrow_reader.h"
+#include "formats/convert/binary_field.h"
 #include "formats/convert/conversion_report.h"
 #include "formats/text/body_signature.h"
 #include "sql/expr/civil_time.h"
@@ -173,50 +174,6 @@ static bool feeds_date(const struct row_mapping *m, const struct row_field *fiel
            (field->input != NULL && expr_program_casts(m->program, field->input, TYPE_DATE));
 }
 
-static bool feeds_binary(const struct row_mapping *m, uint32_t field)
-{
-    for (uint32_t i = 0; i < m->target_count; i++) {
-        const struct row_target *t = &m->targets[i];
-
-        if (t->type.kind == TYPE_VARBINARY &&
-            (t->field == (int)field || (t->is_copy && t->copied == field)))
-            return true;
-    }
-    return false;
-}
-
-/* Bytes reach a VARBINARY column as text such as 0x00FF, which any other reader would take for the value.
- * Conversely, text that is computed from the bytes would be parsed as that notation. */
-static int check_binary_readers(struct arrow_rows *a, uint32_t field)
-{
-    const struct row_mapping *m = a->mapping;
-    uint32_t others = m->fields[field].mentions + m->fields[field].meets_words;
-
-    if (a->sources[field].column->value_type.kind < ARROW_BYTES)
-        return 0;
-    for (uint32_t i = 0; i < m->target_count; i++) {
-        const struct row_target *t = &m->targets[i];
-
-        if (t->type.kind == TYPE_VARBINARY && !t->is_copy && t->reads != NULL && t->reads[field] &&
-            expr_type(t->expr).kind != TYPE_VARBINARY)
-            return tg_fail(&a->reason, TG_INVALID,
-                           "the VARBINARY column '%s' is assigned text that is computed from '%s'; "
-                           "assign the field itself, or use CAST(... AS BINARY) or unhex(...)",
-                           t->name, m->fields[field].name);
-        if (t->type.kind == TYPE_VARBINARY)
-            others -= t->is_copy && t->copied == field;
-        else
-            others += t->field == (int)field;
-    }
-    if (others == 0 || !a->sources[field].as_binary)
-        return 0;
-    return tg_fail(&a->reason, TG_INVALID,
-                   "'%s' is loaded into a VARBINARY column, so expressions and columns of other "
-                   "types cannot read it; send it again under another name, or name the table's "
-                   "column in a condition",
-                   m->fields[field].name);
-}
-
 /* The only reader of a field's text if that is a stored column other than the delete sign, or NULL. */
 static const struct row_target *only_reader(const struct row_mapping *m, uint32_t field)
 {
@@ -291,8 +248,9 @@ static int match_columns(struct arrow_rows *a)
         a->sources[i].as_json = is_boolean
                                     ? row_mapping_spells_booleans(m, i)
                                     : target >= 0 && type_is_document(m->targets[target].type);
-        a->sources[i].as_binary = column != NULL && feeds_binary(m, i);
-        if (column != NULL && check_binary_readers(a, i) != 0)
+        a->sources[i].as_binary = column != NULL && binary_field_is_stored(m, i);
+        if (column != NULL && column->value_type.kind >= ARROW_BYTES &&
+            binary_field_check_readers(m, i, &a->reason) != 0)
             return TG_INVALID;
         a->sources[i].is_instant_for_date =
             column != NULL && column->value_type.is_utc && feeds_date(m, &m->fields[i]);

@@ -28,14 +28,21 @@ struct decoder {
     struct avro_decoding *decoding;
     int err;
     const char *reason;
-    struct slice field; /* avro_member.text of the innermost field with the error */
+    bool has_text_branch; /* the union that has just selected the current scalar */
+    struct slice field;   /* avro_member.text of the innermost field with the error */
+};
+
+/* The names of the fields and map entries around a value, from the innermost. */
+struct name_chain {
+    struct slice name;
+    const struct name_chain *outer;
 };
 
 /* How a value is written. */
 struct place {
     enum avro_form form;
     int depth;
-    const struct avro_member *field; /* the innermost one around the value, or NULL */
+    const struct name_chain *names;
 };
 
 /* ---- Reading ---- */
@@ -166,15 +173,35 @@ static void put_string(struct decoder *d, struct slice text)
     }
 }
 
+/* Call it for each string value that the data or the schema supplies. `text` is its start. */
+static inline void note_text(struct decoder *d, struct slice text)
+{
+    if (avro_has_origin(text) && d->decoding->origins != NULL)
+        buf_append_u8(d->decoding->origins, AVRO_FROM_TEXT);
+}
+
+static void put_hexadecimal(struct decoder *d, struct slice bytes)
+{
+    binary_append_text(bytes, d->out);
+    d->decoding->has_bytes = true;
+    d->decoding->has_union_bytes |= d->has_text_branch;
+    if (d->decoding->origins != NULL)
+        buf_append_u8(d->decoding->origins,
+                      d->has_text_branch ? AVRO_FROM_UNION_BYTES : AVRO_FROM_BYTES);
+}
+
 /* A `string`, as opposed to the key of a map. */
 static inline void put_string_value(struct decoder *d, struct slice text)
 {
-    if (binary_has_prefix(text)) {
-        d->decoding->has_hex_strings = true;
-        if (d->decoding->masks_hex_strings)
-            text = slice_str(AVRO_HEX_STRING_MASK);
-    }
+    note_text(d, text);
     put_string(d, text);
+}
+
+/* Copies avro_member.text, in which the characters of a string value start at `offset`. */
+static void put_member_text(struct decoder *d, struct slice text, size_t offset)
+{
+    note_text(d, slice_of(text.data + offset, text.len - offset));
+    put(d, text.data, text.len);
 }
 
 int avro_compare_names(const void *a, const void *b)
@@ -186,20 +213,17 @@ int avro_compare_names(const void *a, const void *b)
     return strncasecmp((const char *)x->data, (const char *)y->data, x->len);
 }
 
-/* `field` is NULL outside of records. */
-static bool is_double_field(const struct avro_decoding *decoding, const struct avro_member *field)
+static bool is_double_field(const struct avro_decoding *decoding, const struct name_chain *names)
 {
-    if (field == NULL || decoding->double_field_count == 0)
-        return false;
-    const struct slice name =
-        slice_of(field->text.data + strlen(",\""), field->text.len - strlen(",\"\":"));
-
-    return bsearch(&name, decoding->double_fields, decoding->double_field_count, sizeof name,
-                   avro_compare_names) != NULL;
+    for (; names != NULL && decoding->double_field_count > 0; names = names->outer)
+        if (bsearch(&names->name, decoding->double_fields, decoding->double_field_count,
+                    sizeof names->name, avro_compare_names) != NULL)
+            return true;
+    return false;
 }
 
 /* JSON has no NaN or infinities. These strings are Java's, and columns take them. */
-static void put_real(struct decoder *d, bool is_float, const struct avro_member *field)
+static void put_real(struct decoder *d, bool is_float, const struct name_chain *names)
 {
     const struct slice bytes = read_fixed(d, is_float ? sizeof(float) : sizeof(double));
     union type_value value;
@@ -212,7 +236,7 @@ static void put_real(struct decoder *d, bool is_float, const struct avro_member 
         value.i64 = (int64_t)load_u64le(bytes.data);
     const double real = is_float ? (double)value.f32 : value.f64;
 
-    if (is_float && is_double_field(d->decoding, field)) {
+    if (is_float && is_double_field(d->decoding, names)) {
         value.f64 = real;
         is_float = false;
     }
@@ -295,7 +319,10 @@ static void put_binary(struct decoder *d, const struct avro_node *node, struct s
                    load_u32le(bytes.data + 4), ms / 1000, ms % 1000);
     } else {
         put_char(d, '"');
-        (form == AVRO_FORM_CONNECT ? base64_encode : binary_append_text)(bytes, d->out);
+        if (form == AVRO_FORM_CONNECT)
+            base64_encode(bytes, d->out);
+        else
+            put_hexadecimal(d, bytes);
         put_char(d, '"');
     }
 }
@@ -402,6 +429,7 @@ static void put_record(struct decoder *d, const struct avro_node *node, struct p
                        struct slice type_member)
 {
     const size_t begin = d->out->len;
+    struct name_chain names = {.outer = at.names};
 
     if (node->meaning == AVRO_SCALED_DECIMAL && at.form == AVRO_FORM_TEXT) {
         const int64_t scale = read_int(d);
@@ -410,12 +438,13 @@ static void put_record(struct decoder *d, const struct avro_node *node, struct p
         return;
     }
     if (type_member.len > 0)
-        put(d, type_member.data, type_member.len);
+        put_member_text(d, type_member, strlen(",\"" AVRO_TYPE_MEMBER "\":\""));
+    at.names = &names;
     for (uint32_t i = 0; i < node->count && d->err == 0; i++) {
         const struct avro_member *field = &node->members[i];
 
         put(d, field->text.data, field->text.len);
-        at.field = field;
+        names.name = slice_of(field->text.data + strlen(",\""), field->text.len - strlen(",\"\":"));
         put_value(d, field->type, at, NO_TEXT);
         if (d->err != 0 && d->field.len == 0)
             d->field = field->text;
@@ -425,9 +454,13 @@ static void put_record(struct decoder *d, const struct avro_node *node, struct p
 
 static void put_item(struct decoder *d, const struct avro_node *node, struct place at)
 {
+    struct name_chain names = {.outer = at.names};
+
     put_char(d, ',');
     if (node->kind == AVRO_MAP) {
-        put_string(d, read_bytes(d));
+        names.name = read_bytes(d);
+        at.names = &names;
+        put_string(d, names.name);
         put_char(d, ':');
     } else if (node->items->meaning == AVRO_PAIR && at.form == AVRO_FORM_CONNECT) {
         put_char(d, '[');
@@ -458,12 +491,20 @@ static void put_blocks(struct decoder *d, const struct avro_node *node, struct p
     enclose(d, begin, node->kind == AVRO_MAP ? '{' : '[', node->kind == AVRO_MAP ? '}' : ']');
 }
 
+static inline void put_branch(struct decoder *d, const struct avro_node *node,
+                              const struct avro_member *branch, struct place at)
+{
+    d->has_text_branch = node->has_text_branch && branch->type->kind < AVRO_RECORD;
+    put_value(d, branch->type, at, branch->text);
+    d->has_text_branch = false;
+}
+
 /* `type_member` is the text of the branch that has selected the node, if any. */
 static void put_value(struct decoder *d, const struct avro_node *node, struct place at,
                       struct slice type_member)
 {
     const struct place inside = {node->is_opaque && at.depth > 0 ? AVRO_FORM_TEXT : at.form,
-                                 at.depth + 1, at.field};
+                                 at.depth + 1, at.names};
     const struct avro_member *choice;
 
     if (at.depth > AVRO_DEPTH_MAX) {
@@ -483,7 +524,7 @@ static void put_value(struct decoder *d, const struct avro_node *node, struct pl
         break;
     case AVRO_FLOAT:
     case AVRO_DOUBLE:
-        put_real(d, node->kind == AVRO_FLOAT, at.field);
+        put_real(d, node->kind == AVRO_FLOAT, at.names);
         break;
     case AVRO_BYTES:
         put_binary(d, node, read_bytes(d), at.form);
@@ -496,7 +537,7 @@ static void put_value(struct decoder *d, const struct avro_node *node, struct pl
         break;
     case AVRO_ENUM:
         if ((choice = read_choice(d, node)) != NULL)
-            put(d, choice->text.data, choice->text.len);
+            put_member_text(d, choice->text, strlen("\""));
         break;
     case AVRO_RECORD:
         put_record(d, node, inside, type_member);
@@ -507,7 +548,7 @@ static void put_value(struct decoder *d, const struct avro_node *node, struct pl
         break;
     case AVRO_UNION:
         if ((choice = read_choice(d, node)) != NULL)
-            put_value(d, choice->type, inside, choice->text);
+            put_branch(d, node, choice, inside);
         break;
     }
     if (d->out->len > d->out_max || d->out->err != 0)
@@ -519,6 +560,7 @@ int avro_datum_decode(const struct avro_schema *schema, struct slice datum, stru
 {
     const struct avro_node *root = schema->root;
     const struct avro_member whole = {.type = root}, *value = &whole;
+    const struct name_chain unnamed = {.name = slice_str("")};
     struct decoder d = {.at = datum.data,
                         .end = datum.data + datum.len,
                         .out = out,
@@ -527,13 +569,13 @@ int avro_datum_decode(const struct avro_schema *schema, struct slice datum, stru
                                    MIN(AVRO_JSON_BYTES_BASE + datum.len * AVRO_JSON_BYTES_PER_BYTE,
                                        AVRO_JSON_BYTES_MAX)};
 
-    decoding->has_hex_strings = false;
+    decoding->has_bytes = decoding->has_union_bytes = false;
     if (root->kind == AVRO_UNION)
         value = read_choice(&d, root);
     if (root->kind == AVRO_BYTES)
         put_binary(&d, root, read_fixed(&d, (int64_t)datum.len), schema->form);
     else if (value != NULL)
-        put_value(&d, value->type, (struct place){.form = schema->form}, value->text);
+        put_branch(&d, root, value, (struct place){.form = schema->form, .names = &unnamed});
     if (d.at != d.end)
         fail(&d, TG_SYNTAX, "bytes remain after the value");
     if (out->err != 0)

@@ -13,18 +13,31 @@ enum {
     AVRO_JSON_BYTES_MAX = 32 * 1024 * 1024
 };
 
-/* A hex string is a `string` that begins like the text of bytes (see type_binary.h), so that the JSON does not
- * tell the two apart. The mask can replace it: no bytes and no other string have that text. */
-#define AVRO_HEX_STRING_MASK "0x?"
+/* The JSON has the same text for the string "0x41" and the byte 0x41. This tells them apart. */
+enum avro_origin {
+    AVRO_FROM_TEXT,
+    AVRO_FROM_BYTES,
+    AVRO_FROM_UNION_BYTES /* in a union that also has a branch for text */
+};
+
+/* Whether a JSON string with this text has an entry in avro_decoding.origins. */
+static inline bool avro_has_origin(struct slice text)
+{
+    return text.len >= 2 && text.data[0] == '0' && text.data[1] == 'x';
+}
 
 struct avro_decoding {
     /* Set by the caller. A float is written with its shortest digits, such as 0.1, of which a DOUBLE would
-     * make another number. In a record's field with one of these names, it has the digits of a double. */
+     * make another number. Anywhere within a field or a map entry with one of these names, it has the digits
+     * of a double. The whole datum has the empty name. */
     const struct slice *double_fields; /* sorted by avro_compare_names */
     size_t double_field_count;
-    bool masks_hex_strings;
+    /* May be NULL. With AVRO_FORM_TEXT, it gets one byte, an enum avro_origin, for each string value of the
+     * JSON for which avro_has_origin is true, in the order of the text. Allocation failure sets its `err`. */
+    struct buf *origins;
     /* The results. */
-    bool has_hex_strings;
+    bool has_bytes;                       /* some are written as hexadecimal text */
+    bool has_union_bytes;                 /* some of those are AVRO_FROM_UNION_BYTES */
     const struct json_value *description; /* the one of schema->descriptions that fits the datum */
 };
 

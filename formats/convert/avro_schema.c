@@ -397,6 +397,8 @@ static const struct avro_node *compile_union(struct compiler *c, const struct js
             return refuse(c, "directly contains another", slice_str("union"));
         types += members[i].type->kind != AVRO_NULL;
         records += members[i].type->kind == AVRO_RECORD;
+        node->has_text_branch |=
+            members[i].type->kind == AVRO_STRING || members[i].type->kind == AVRO_ENUM;
     }
     node->is_opaque = types > 1;
     for (uint32_t i = 0; records > 1 && i < node->count && c->err == 0; i++)

@@ -70,8 +70,9 @@ struct avro_node {
     /* The description leaves out what is inside: it is a union of several types other than null, or a
      * record that contains itself. The record that is the whole datum is described in any case. */
     bool is_opaque;
-    int32_t scale;  /* digits after the point, of a decimal or of the seconds of a time */
-    uint32_t count; /* of the members; for AVRO_FIXED, of its bytes */
+    bool has_text_branch; /* it is a union with a string or an enum */
+    int32_t scale;        /* digits after the point, of a decimal or of the seconds of a time */
+    uint32_t count;       /* of the members; for AVRO_FIXED, of its bytes */
     const struct avro_member *members;
     const struct avro_node *items; /* of an array, or the values of a map */
     struct slice name;             /* the full name of a named type */

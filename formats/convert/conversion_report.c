@@ -9,10 +9,14 @@
 #include "common/base/ascii.h"
 #include "common/base/utf8.h"
 
-static const char *const CHANGES[] = {
-    "became NULL",      "truncated",
-    "rounded",          "ignored for a repeated key",
-    "stored as 1 or 0", "parsed as JSON instead of kept as a string"};
+static const char *const CHANGES[] = {"became NULL",
+                                      "truncated",
+                                      "rounded",
+                                      "ignored for a repeated key",
+                                      "stored as 1 or 0",
+                                      "parsed as JSON instead of kept as a string",
+                                      "stored with bytes as hexadecimal text",
+                                      "stored without unknown fields"};
 
 void conversion_report_add(struct conversion_report *report, const char *column,
                            enum conversion_change change, struct slice value)

@@ -14,7 +14,9 @@ enum conversion_change {
     CONVERSION_ROUNDED,
     CONVERSION_REPEATED,
     CONVERSION_BOOLEAN,
-    CONVERSION_PARSED
+    CONVERSION_PARSED,
+    CONVERSION_HEXADECIMAL,
+    CONVERSION_MEMBERS /* a STRUCT lacks some; each of them also counts in `unknown` */
 };
 enum { CONVERSION_ENTRIES_MAX = 16 };
 
@@ -22,7 +24,7 @@ enum { CONVERSION_ENTRIES_MAX = 16 };
 struct conversion_report {
     uint64_t total;        /* including values for which no entry was free */
     uint64_t expired_rows; /* that the table's row TTL hides from the start */
-    uint64_t unknown;      /* as in field_rows; not part of `total` */
+    uint64_t unknown;      /* as in field_rows, and members of STRUCTs; not part of `total` */
     char unknown_names[UNKNOWN_NAMES_BYTES];
     uint32_t entry_count;
     struct conversion_entry {

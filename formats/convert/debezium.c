@@ -63,6 +63,7 @@ struct decoder {
     size_t column_begin; /* where the current value starts in `out` */
     struct buf scratch;
     struct column_type type; /* that the current scalar is stored as */
+    bool is_avro;
     struct row_event event;
     struct tg_errmsg *msg;
 };
@@ -470,6 +471,18 @@ static bool is_unavailable(struct decoder *d, const struct json_value *value)
     return debezium_is_placeholder(buf_slice(&d->scratch));
 }
 
+/* Whether a text column would get the hexadecimal text of bytes, which it cannot tell from a string. */
+static bool is_binary_for_text(const struct row_target *column, const struct json_value *schema,
+                               const struct json_value *value)
+{
+    const uint8_t kind = column->type.kind;
+
+    return (kind == TYPE_CHAR || kind == TYPE_VARCHAR || kind == TYPE_STRING) &&
+           json_value_kind(value) == JSON_STRING && member_is(schema, "type", "bytes") &&
+           !member_is(schema, "name", "org.apache.kafka.connect.data.Decimal") &&
+           !member_is(schema, "name", "io.debezium.data.Bits");
+}
+
 /* Appends nothing for a value that the row is to keep. */
 static const char *put_column(struct decoder *d, const struct row_target *column,
                               const struct json_value *schema, const struct json_value *value,
@@ -486,6 +499,10 @@ static const char *put_column(struct decoder *d, const struct row_target *column
                    : "is Debezium's placeholder for an unchanged value, which a NOT NULL column "
                      "without a default cannot keep; allow NULL in the column";
     }
+    /* JSON events keep the hexadecimal text, which tables from release 0.3 already hold. */
+    if (d->is_avro && is_binary_for_text(column, schema, value))
+        return "is binary, but its column is text; use a BLOB column, or Debezium's "
+               "binary.handling.mode=hex";
     const struct type_node scalar = {.type = column->type};
 
     json_append_cstr(d->out, column->name);
@@ -776,7 +793,8 @@ static int put_event(struct decoder *d, const struct debezium_message *message)
 int debezium_decode(const struct row_mapping *mapping, const struct debezium_message *message,
                     struct buf *out, struct row_event *event, struct tg_errmsg *msg)
 {
-    struct decoder d = {.mapping = mapping, .out = out, .msg = msg};
+    struct decoder d = {
+        .mapping = mapping, .out = out, .is_avro = message->value_schema != NULL, .msg = msg};
 
     buf_append_u8(out, '[');
     int err = put_event(&d, message);

@@ -97,14 +97,16 @@ static bool put_key(struct slice key, bool is_binary, struct buf *out)
     return slice_equal_str(key, "\\N");
 }
 
-/* Appends the JSON of an Avro key, or the characters of a string unless it is for a column of documents.
- * Returns what put_key does. */
+/* Appends the JSON of an Avro key, or the content of a string or of bytes unless it is for a column of
+ * documents. Returns what put_key does. */
 static bool put_avro_key(const struct avro_schemas *schemas, struct slice key,
                          struct column_type type, struct buf *out)
 {
     const size_t begin = out->len;
     struct json_doc *doc = NULL;
-    const int err = avro_message_decode(schemas, key, out, &(struct avro_decoding){0}, NULL);
+    struct avro_decoding decoding = {0};
+    struct buf bytes = BUF_INIT;
+    const int err = avro_message_decode(schemas, key, out, &decoding, NULL);
 
     TG_CHECK(err == 0 || out->err != 0);
     if (err != 0)
@@ -119,8 +121,14 @@ static bool put_avro_key(const struct avro_schemas *schemas, struct slice key,
         (out->err = json_doc_parse(json.data, json.len, NULL, &doc, NULL)) != 0)
         return false;
     out->len = begin;
-    const bool is_literal = put_key(json_value_text(json_doc_root(doc)), false, out);
+    struct slice text = json_value_text(json_doc_root(doc));
 
+    if (decoding.has_bytes && binary_append_parsed(text, &bytes))
+        text = buf_slice(&bytes);
+    out->err = bytes.err;
+    const bool is_literal = put_key(text, false, out);
+
+    buf_close(&bytes);
     json_doc_close(doc);
     return is_literal;
 }

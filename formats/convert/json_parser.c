@@ -9,10 +9,9 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/base/memory_account.h"
-#include "formats/convert/avro_message.h"
+#include "formats/convert/avro_reader.h"
 #include "formats/convert/connect_type.h"
 #include "formats/convert/debezium.h"
-#include "formats/convert/extra_fields.h"
 #include "formats/convert/json_flat.h"
 #include "formats/convert/json_rows.h"
 #include "formats/convert/schema_evolution.h"
@@ -55,94 +54,10 @@ struct json_parser {
     struct slice array_line;
     struct json_rows *rows;
     const struct row_mapping *mapping;
-    struct buf event;                    /* the rows of a change event, as JSON */
-    const struct json_value *schema;     /* Kafka Connect's, of the current message; or NULL */
-    const struct json_value *key_schema; /* likewise, of its key */
-    struct buf decoded, decoded_key;     /* the current Avro message, as JSON */
-    bool has_hex_strings;                /* in its value; see avro_datum.h */
-    struct buf binary_inputs;            /* of struct binary_input; only for Avro */
-    struct buf double_fields;            /* of struct slice; see avro_decoding */
+    struct buf event;         /* the rows of a change event, as JSON */
+    struct avro_reader *avro; /* NULL unless the messages are Avro */
+    struct avro_json decoded; /* the current Avro message; otherwise zeroed */
 };
-
-/* A field whose text a VARBINARY column parses as hexadecimal. */
-struct binary_input {
-    uint32_t field;
-    const char *column;
-};
-
-/* Whether the column is given text that comes from the field. */
-static bool gets_text_of(const struct row_target *target, uint32_t field)
-{
-    if (target->expr == NULL)
-        return target->field == (int)field;
-    return target->reads != NULL && target->reads[field] &&
-           expr_type(target->expr).kind != TYPE_VARBINARY;
-}
-
-static void list_binary_inputs(const struct row_mapping *mapping, struct buf *inputs)
-{
-    for (uint32_t i = 0; i < mapping->target_count; i++) {
-        const struct row_target *target = &mapping->targets[i];
-
-        if (target->type.kind != TYPE_VARBINARY)
-            continue;
-        for (uint32_t field = 0; field < mapping->field_count; field++)
-            if (gets_text_of(target, field))
-                buf_append(inputs, &(struct binary_input){field, target->name},
-                           sizeof(struct binary_input));
-    }
-}
-
-static void add_name(struct buf *names, const char *name)
-{
-    const struct slice slice = slice_str(name);
-
-    buf_append(names, &slice, sizeof slice);
-}
-
-/* Whether a type is DOUBLE, or has DOUBLE as its innermost items or values. */
-static bool holds_doubles(const struct type_node *node)
-{
-    while (node->type.kind == TYPE_ARRAY || node->type.kind == TYPE_MAP)
-        node += node->type.kind == TYPE_MAP ? 2 : 1;
-    return node->type.kind == TYPE_DOUBLE;
-}
-
-/* Adds the names by which the load finds a field in a message. */
-static void add_source_names(struct json_parser *p, uint32_t field)
-{
-    const struct json_paths *paths = &p->options->jsonpaths;
-
-    if (paths->count == 0)
-        add_name(&p->double_fields, p->mapping->fields[field].name);
-    for (uint32_t i = 0; field < paths->count && i < paths->paths[field].count; i++)
-        if (paths->paths[field].steps[i].name != NULL)
-            add_name(&p->double_fields, paths->paths[field].steps[i].name);
-}
-
-/* Lists the names of the Avro fields that fill a DOUBLE. A float with such a name in another record then
- * also gets more digits, which are still its value. */
-static void list_double_fields(struct json_parser *p)
-{
-    struct buf *names = &p->double_fields;
-
-    for (uint32_t i = 0; i < p->mapping->target_count; i++) {
-        const struct row_target *target = &p->mapping->targets[i];
-        const bool is_nested = type_is_nested(target->type);
-
-        for (uint32_t node = 1; is_nested && node < target->tree->size; node++)
-            if (target->tree[node].name[0] != '\0' && holds_doubles(&target->tree[node]))
-                add_name(names, target->tree[node].name);
-        if (is_nested ? !holds_doubles(target->tree) : target->type.kind != TYPE_DOUBLE)
-            continue;
-        for (uint32_t field = 0; field < p->mapping->field_count; field++)
-            if (gets_text_of(target, field))
-                add_source_names(p, field);
-    }
-    if (names->len > 0)
-        qsort(names->data, names->len / sizeof(struct slice), sizeof(struct slice),
-              avro_compare_names);
-}
 
 int json_parser_open(const struct row_mapping *mapping, const struct load_options *options,
                      size_t chunk_bytes, struct json_parser **parser)
@@ -162,15 +77,14 @@ int json_parser_open(const struct row_mapping *mapping, const struct load_option
     p->capacity = chunk_bytes < JSON_CHUNK_BYTES_MIN ? JSON_CHUNK_BYTES_MIN : chunk_bytes;
     p->data = memory_alloc(p->capacity + PADDING);
     p->pool = json_pool_open();
-    if (options->avro != NULL && !options->is_debezium) { /* debezium.c checks the types itself */
-        list_binary_inputs(mapping, &p->binary_inputs);
-        list_double_fields(p);
-    }
-    if (p->data == NULL || p->binary_inputs.err != 0 || p->double_fields.err != 0 ||
+    if (p->data == NULL ||
+        (options->avro != NULL && avro_reader_open(mapping, options, &p->avro) != 0) ||
         json_rows_open(mapping, options, p->capacity, &p->rows) != 0) {
         json_parser_close(p);
         return TG_NOMEM;
     }
+    if (!options->is_debezium) /* debezium.c checks the types itself */
+        json_rows_set_avro(p->rows, p->avro);
     *parser = p;
     return 0;
 }
@@ -184,10 +98,7 @@ void json_parser_close(struct json_parser *parser)
     json_pool_close(parser->pool);
     json_rows_close(parser->rows);
     buf_close(&parser->event);
-    buf_close(&parser->decoded);
-    buf_close(&parser->decoded_key);
-    buf_close(&parser->binary_inputs);
-    buf_close(&parser->double_fields);
+    avro_reader_close(parser->avro);
     memory_free(parser->data);
     free(parser);
 }
@@ -227,7 +138,8 @@ size_t json_parser_memory(const struct json_parser *parser)
     size_t text = parser->capacity + PADDING;
     /* A large document is parsed outside the pool; estimate its copy and its values. */
     bool large = parser->mode == DOCUMENT || parser->capacity > 2 * JSON_CHUNK_BYTES;
-    return text + parser->decoded.capacity + json_pool_bytes(parser->pool) + (large ? 2 * text : 0);
+    return text + avro_reader_memory(parser->avro) + json_pool_bytes(parser->pool) +
+           (large ? 2 * text : 0);
 }
 
 void json_parser_filled(struct json_parser *parser, size_t n)
@@ -292,7 +204,7 @@ static int add_row(struct json_parser *p, const struct json_value *row, struct s
 {
     if (p->mapping->evolution != NULL && !p->options->is_debezium)
         schema_evolution_begin_row(p->mapping->evolution,
-                                   connect_type_rows(p->schema, &p->options->json_root));
+                                   connect_type_rows(p->decoded.schema, &p->options->json_root));
     const int left_out = end_row(p, row, line);
 
     return left_out != 0 ? MIN(left_out, 0) : json_rows_add(p->rows, row, line);
@@ -328,8 +240,8 @@ static const struct json_value *last_element(const struct json_value *array)
 static int add_event(struct json_parser *p, struct slice line)
 {
     struct debezium_message message = {.value = json_doc_root(p->doc),
-                                       .value_schema = p->schema,
-                                       .key_schema = p->key_schema,
+                                       .value_schema = p->decoded.schema,
+                                       .key_schema = p->decoded.key_schema,
                                        .is_from_kafka = p->mode == MESSAGES};
     struct row_event event;
     struct tg_errmsg reason;
@@ -623,159 +535,27 @@ static int split_messages(struct json_parser *p)
 
 /* ---- by Avro message ---- */
 
-bool json_parser_decodes_keys(const struct row_mapping *mapping, const struct load_options *options)
-{
-    return options->avro != NULL && (options->is_debezium || extra_fields_has_text_key(mapping));
-}
-
-/* Sets p->key to the key's JSON, or to the key itself if that is not Avro or is loaded as bytes. Fails like
- * avro_message_decode, but never with TG_SYNTAX: the value is a row, which must not be skipped as noise. */
-static int decode_key(struct json_parser *p, struct slice key, struct tg_errmsg *reason)
-{
-    struct avro_decoding decoding = {0};
-
-    p->key = key;
-    p->key_schema = NULL;
-    if (!avro_message_id(key, &(int32_t){0}) || !json_parser_decodes_keys(p->mapping, p->options))
-        return 0;
-    buf_clear(&p->decoded_key);
-    const int err = avro_message_decode(p->options->avro, key, &p->decoded_key, &decoding, reason);
-
-    p->key_schema = decoding.description;
-    p->key = buf_slice(&p->decoded_key);
-    if (err == 0 || err == TG_NOMEM)
-        return err;
-    if (p->options->is_debezium)
-        return tg_wrap(reason, TG_INVALID, "could not decode the Avro key");
-    return tg_wrap(reason, TG_INVALID,
-                   "could not decode the key as Avro (load a binary key into a BLOB column)");
-}
-
-/* Sets p->decoded, p->schema, p->has_hex_strings, and what decode_key sets. Fails like avro_message_decode. */
-static int decode_message(struct json_parser *p, struct slice key, struct slice value,
-                          struct tg_errmsg *reason)
-{
-    const bool is_tombstone = p->frame.is_tombstone;
-    struct avro_decoding decoding = {.double_fields = (const void *)p->double_fields.data,
-                                     .double_field_count =
-                                         p->double_fields.len / sizeof(struct slice)};
-
-    buf_clear(&p->decoded);
-    int err = is_tombstone
-                  ? 0
-                  : avro_message_decode(p->options->avro, value, &p->decoded, &decoding, reason);
-
-    p->schema = decoding.description;
-    p->has_hex_strings = decoding.has_hex_strings;
-    if (err != 0)
-        return err == TG_NOMEM ? err : tg_wrap(reason, err, "could not decode the Avro message");
-    if ((err = decode_key(p, key, reason)) != 0)
-        return err;
-    if (is_tombstone) {
-        buf_append_str(&p->decoded, "{\"" DEBEZIUM_TOMBSTONE "\":");
-        buf_append(&p->decoded, p->key.data, p->key.len);
-        buf_append_u8(&p->decoded, '}');
-        p->schema = p->key_schema;
-    }
-    return buf_reserve(&p->decoded, FLAT_SLACK);
-}
-
-/* Whether the value is or contains the mask. An expression can extract any part. The decoder has bounded
- * the depth. */
-static bool contains_mask(const struct json_value *value)
-{
-    const struct json_value *part;
-    struct json_iter iter;
-    struct slice name;
-
-    json_iter_init(&iter, value);
-    while (json_iter_member(&iter, &name, &part) || json_iter_element(&iter, &part))
-        if (contains_mask(part))
-            return true;
-    return slice_equal_str(json_value_text(value), AVRO_HEX_STRING_MASK);
-}
-
-/* The name of a VARBINARY column to which the row gives a masked string, or NULL. `row` may be NULL. */
-static const char *find_mask_in_row(const struct json_parser *p, const struct json_value *row)
-{
-    const struct binary_input *inputs = (const void *)p->binary_inputs.data;
-    const struct json_paths *paths = &p->options->jsonpaths;
-
-    for (size_t i = 0; row != NULL && i < p->binary_inputs.len / sizeof *inputs; i++) {
-        const uint32_t field = inputs[i].field;
-        const struct json_value *value = NULL;
-
-        if (paths->count == 0)
-            value = json_value_get(row, p->mapping->fields[field].name);
-        else if (field < paths->count)
-            value = json_path_find(&paths->paths[field], row, NULL);
-        if (value != NULL && contains_mask(value))
-            return inputs[i].column;
-    }
-    return NULL;
-}
-
-/* The same for all rows of a document, which it selects as add_document does. */
-static const char *find_mask(const struct json_parser *p, const struct json_value *root)
-{
-    const struct json_path *path = &p->options->json_root;
-    const bool per_element = is_root_per_element(p->options, root);
-    const struct json_value *element;
-    const char *column = NULL;
-    struct json_iter iter;
-
-    if (p->options->has_json_root && !per_element)
-        root = json_path_find(path, root, NULL);
-    if (root == NULL || json_value_kind(root) != JSON_ARRAY)
-        return find_mask_in_row(p, root);
-    for (json_iter_init(&iter, root); column == NULL && json_iter_element(&iter, &element);)
-        column = find_mask_in_row(p, per_element ? json_path_find(path, element, NULL) : element);
-    return column;
-}
-
-/* Fails with TG_INVALID if a VARBINARY column would take the string "0x41" for one byte. The JSON has
- * the same text for `bytes`, so this decodes the message again, with such strings masked. */
-static int check_hex_strings(struct json_parser *p, struct slice value, struct tg_errmsg *reason)
-{
-    struct avro_decoding decoding = {.masks_hex_strings = true};
-    struct json_doc *doc = NULL;
-    struct buf masked = BUF_INIT;
-    int err = avro_message_decode(p->options->avro, value, &masked, &decoding, reason);
-
-    if (err == 0)
-        err = json_doc_parse(masked.data, masked.len, NULL, &doc, reason);
-    const char *column = err == 0 ? find_mask(p, json_doc_root(doc)) : NULL;
-
-    json_doc_close(doc);
-    buf_close(&masked);
-    if (column == NULL)
-        return err;
-    return tg_fail(reason, TG_INVALID,
-                   "the binary column `%s` gets an Avro string; use a STRING column, or "
-                   "assign CAST(... AS BINARY) or unhex(...) in COLUMNS",
-                   column);
-}
-
 /* The line of each row is the message as it was sent, by which the error log finds its frame. */
 static int add_avro_message(struct json_parser *p, const uint8_t *frame)
 {
     const struct slice key = slice_of(frame + FRAME_HEADER_BYTES, p->frame.key_bytes);
     const struct slice line = slice_of(key.data + key.len, p->frame.bytes);
     struct tg_errmsg reason;
-    int err = decode_message(p, key, line, &reason);
+    int err = avro_reader_decode(p->avro, key, line, p->frame.is_tombstone, &p->decoded, &reason);
 
-    if (err == 0 && p->has_hex_strings && p->binary_inputs.len > 0)
-        err = check_hex_strings(p, line, &reason);
     if (err == TG_NOMEM)
         return err;
     if (err != 0)
         return err == TG_SYNTAX ? json_rows_add_bad(p->rows, excerpt(line), "%s", reason.text)
                                 : json_rows_reject(p->rows, NULL, excerpt(line), reason.text);
+    p->key = p->decoded.key;
     /* The fast path would not compare the message's schema with the table. */
-    if (p->may_be_flat && p->mapping->evolution == NULL &&
-        json_rows_add_flat(p->rows, buf_slice(&p->decoded), line))
+    if (p->may_be_flat && p->mapping->evolution == NULL && !p->decoded.needs_adapting &&
+        json_rows_add_flat(p->rows, p->decoded.value, line))
         return 0;
-    err = json_doc_parse(p->decoded.data, p->decoded.len, p->pool, &p->doc, &reason);
+    err = json_doc_parse(p->decoded.value.data, p->decoded.value.len, p->pool, &p->doc, &reason);
+    if (err == 0 && avro_reader_find_bytes(p->avro, json_doc_root(p->doc)) != 0)
+        return TG_NOMEM;
     return add_parsed(p, line, err, &reason);
 }
 

@@ -41,8 +41,4 @@ int json_parser_split(struct json_parser *parser, bool final, struct field_rows 
 bool json_parser_find_cut(struct json_parser *parser);
 int json_parser_hand_over(const struct json_parser *parser, struct json_parser *next);
 
-/* Whether the parser decodes the keys of Avro messages, and so needs their schemas. */
-bool json_parser_decodes_keys(const struct row_mapping *mapping,
-                              const struct load_options *options);
-
 #endif

@@ -14,6 +14,7 @@
 #include "common/base/memory_account.h"
 #include "common/base/utf8.h"
 #include "common/catalog/job.h"
+#include "formats/convert/avro_reader.h"
 #include "formats/convert/conversion_report.h"
 #include "formats/convert/debezium.h"
 #include "formats/convert/json_flat.h"
@@ -84,6 +85,8 @@ struct json_rows {
     struct message_summary summary;        /* of the batch; json_rows_export sets its ages */
     /* Per path: 1 + summary.messages at its last match in the batch, or 0. */
     uint64_t *matched_at;
+    struct avro_reader *avro;    /* may be NULL */
+    struct tg_errmsg avro_fault; /* see row_state.has_avro_fault */
 };
 
 static uint32_t hash_name(const uint8_t *name, size_t len)
@@ -215,6 +218,11 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
     }
     *rows = r;
     return 0;
+}
+
+void json_rows_set_avro(struct json_rows *rows, struct avro_reader *avro)
+{
+    rows->avro = avro;
 }
 
 void json_rows_clear(struct json_rows *rows)
@@ -375,6 +383,7 @@ struct row_state {
     /* The first unknown key that makes the row bad. Without one, its data is NULL. */
     struct slice refused;
     uint32_t new_fields; /* entries of the row in json_rows.new_fields */
+    bool has_avro_fault; /* avro_reader_adapt has refused a value */
 };
 
 /* Keeps the first fault, but prefers one in the key, which also disqualifies a delete. */
@@ -420,6 +429,23 @@ static void put_keyword(struct json_rows *r, uint32_t field, enum json_kind kind
         buf_append(&r->changes, &change, sizeof change);
 }
 
+/* Returns the text that the field gets for a value of an Avro message. */
+static struct slice adapt_avro(struct json_rows *r, struct row_state *row_state, uint32_t field,
+                               const struct json_value *value)
+{
+    const struct field_change change = {r->rows, FIELD_HEXADECIMAL, r->mapping->fields[field].name,
+                                        field};
+    struct avro_field adapted = {0};
+    const int err = avro_reader_adapt(r->avro, field, value, &adapted, &r->avro_fault);
+
+    if (err == TG_NOMEM)
+        r->text.err = err;
+    row_state->has_avro_fault |= err == TG_INVALID;
+    if (adapted.is_ambiguous)
+        buf_append(&r->changes, &change, sizeof change);
+    return adapted.text;
+}
+
 /* Sets a field of the current row. Allocation failures are recorded in r->text.err. */
 static void put_value(struct json_rows *r, struct row_state *row_state, uint32_t field,
                       enum json_kind kind, struct slice text, const struct json_value *value)
@@ -436,6 +462,8 @@ static void put_value(struct json_rows *r, struct row_state *row_state, uint32_t
         put_keyword(r, field, kind, kind == JSON_BOOL && json_value_bool(value));
         return;
     }
+    if (r->avro != NULL && kind != JSON_NUMBER)
+        text = adapt_avro(r, row_state, field, value);
     r->begins[at] = (uint32_t)r->text.len;
     if (kind == JSON_ARRAY || kind == JSON_OBJECT) {
         json_value_print(value, &r->text);
@@ -687,7 +715,7 @@ static bool may_be_delete(const struct json_rows *r)
 static inline bool is_rejected(const struct json_rows *r, const struct row_state *row_state)
 {
     return row_state->stray_delete || row_state->repeated != NULL ||
-           row_state->refused.data != NULL ||
+           row_state->refused.data != NULL || row_state->has_avro_fault ||
            (row_state->fault != FAULT_NONE &&
             (r->rules[row_state->field].deletes_need || !may_be_delete(r)));
 }
@@ -720,6 +748,8 @@ static int reject_faulty(struct json_rows *r, const struct json_value *value, st
         explain_refusal(r, row_state->refused, &msg);
         return json_rows_reject(r, value, line, msg.text);
     }
+    if (row_state->has_avro_fault)
+        return json_rows_reject(r, value, line, r->avro_fault.text);
     if (row_state->repeated != NULL) {
         snprintf(reason, sizeof reason, "the object has the key `%s` more than once",
                  row_state->repeated);

@@ -17,12 +17,15 @@ enum {
     JSON_ROWS_ENTRIES = 256 * 1024    /* fields per batch */
 };
 
+struct avro_reader;
 struct json_rows;
 
 /* `mapping` and `options` must outlive the result. text_bytes is the input chunk size, used to size
  * the arrays. Returns 0 or TG_NOMEM. */
 int json_rows_open(const struct row_mapping *mapping, const struct load_options *options,
                    size_t text_bytes, struct json_rows **rows);
+/* Makes json_rows_add pass each value through avro_reader_adapt. `avro` is borrowed, and may be NULL. */
+void json_rows_set_avro(struct json_rows *rows, struct avro_reader *avro);
 void json_rows_close(struct json_rows *rows);
 void json_rows_clear(struct json_rows *rows);
 bool json_rows_full(const struct json_rows *rows);

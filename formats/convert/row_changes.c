@@ -6,6 +6,7 @@
 
 #include "common/base/ascii.h"
 #include "common/types/type_convert.h"
+#include "common/types/type_nested_unknown.h"
 #include "formats/convert/row_errors.h"
 #include "formats/convert/row_fields.h"
 #include "formats/convert/row_rules.h"
@@ -35,6 +36,40 @@ void row_changes_note(struct row_converter *c, uint32_t row, uint32_t index, uin
     buf_append(&c->changes, &change, sizeof change);
 }
 
+static void count_unknown_member(void *ctx, struct slice path)
+{
+    struct conversion_report *report = ctx;
+
+    report->unknown++;
+    conversion_report_list_name(report->unknown_names, path);
+}
+
+/* Counts the members that the STRUCTs of a changed nested value lack as unknown fields, and corrects the
+ * change's kind if they are all that was lost. The value remains a changed one, because SQL and Broker Load
+ * report only those. `text` is the value's field, or the input of its expression's loss. Returns 0 or
+ * TG_NOMEM. */
+static int report_unknown_members(struct row_converter *c, struct change *change, struct slice text)
+{
+    const struct row_target *target = &c->mapping->targets[change->target];
+    const struct type_rules rules = rules_for(c, target->tree, false);
+    const uint64_t before = c->tally->report->unknown;
+    bool has_other_change = true;
+
+    if (target->expr != NULL && change->loss.kind == EXPR_LOSS_NONE) {
+        const struct vector *value = expr_eval(c->mapping->program, target->expr);
+
+        if (value == NULL || value->width > 0)
+            return 0;
+        text = vector_bytes(value, change->row);
+    }
+    const int err = type_nested_find_unknown(text, &rules, target->name, count_unknown_member,
+                                             c->tally->report, &has_other_change);
+
+    if (c->tally->report->unknown > before && !has_other_change)
+        change->kind = CONVERSION_MEMBERS;
+    return err;
+}
+
 /* An empty field that becomes NULL loses nothing. */
 static int report_changes(struct row_converter *c, const struct field_rows *rows)
 {
@@ -53,6 +88,8 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
             text = expr_loss_input(change.loss, scratch);
         else if (has_field(c, rows, target->field))
             text = field_text(c, rows, change.row, target->field);
+        if (err == 0 && text.len > 0 && type_is_nested(target->type))
+            err = report_unknown_members(c, &change, text);
         if (text.len > 0)
             conversion_report_add(c->tally->report, target->name, change.kind, text);
         c->tally->losses.changed[change.target] |= text.len > 0;
@@ -65,6 +102,9 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
             continue;
         if (read->kind == FIELD_PARSED)
             conversion_report_add(c->tally->report, read->column, CONVERSION_PARSED,
+                                  field_text(c, rows, read->row, (int)read->field));
+        else if (read->kind == FIELD_HEXADECIMAL)
+            conversion_report_add(c->tally->report, read->column, CONVERSION_HEXADECIMAL,
                                   field_text(c, rows, read->row, (int)read->field));
         else if (read->kind == FIELD_BOOLEAN)
             conversion_report_add(c->tally->report, read->column, CONVERSION_BOOLEAN,

@@ -39,9 +39,10 @@ struct field_literal {
 struct field_change {
     uint32_t row;
     enum field_change_kind {
-        FIELD_REPEATED, /* its JSON row had the key before */
-        FIELD_BOOLEAN,  /* a text column gets it as 1 or 0 */
-        FIELD_PARSED    /* a JSON column gets the JSON text that the string holds */
+        FIELD_REPEATED,   /* its JSON row had the key before */
+        FIELD_BOOLEAN,    /* a text column gets it as 1 or 0 */
+        FIELD_PARSED,     /* a JSON column gets the JSON text that the string holds */
+        FIELD_HEXADECIMAL /* it has bytes as text, where the schema also allows a string */
     } kind;
     const char *column; /* borrowed from the mapping */
     uint32_t field;

@@ -20,6 +20,7 @@
 #include "common/base/failpoint.h"
 #include "common/base/fair_share.h"
 #include "common/types/type_widen.h"
+#include "formats/convert/avro_reader.h"
 #include "formats/convert/json_parser.h"
 #include "formats/convert/row_rules.h"
 #include "formats/convert/schema_evolution.h"
@@ -703,7 +704,7 @@ static int write_rows(struct load_pipeline *pipeline)
     if (err != 0)
         return err;
     pipeline->source->keeps_keys_raw =
-        !json_parser_decodes_keys(&pipeline->mapping, pipeline->options);
+        !avro_reader_decodes_keys(&pipeline->mapping, pipeline->options);
     err = pipeline->source->next_file != NULL ? read_files(pipeline) : read_file(pipeline, &whole);
     if (pipeline->mapping.evolution != NULL)
         err = request_change(pipeline, err);

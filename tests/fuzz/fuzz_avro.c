@@ -8,10 +8,23 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+static size_t count_origins(const struct json_value *value)
+{
+    size_t count = avro_has_origin(json_value_text(value));
+    const struct json_value *part;
+    struct json_iter iter;
+    struct slice name;
+
+    json_iter_init(&iter, value);
+    while (json_iter_member(&iter, &name, &part) || json_iter_element(&iter, &part))
+        count += count_origins(part);
+    return count;
+}
+
 static void decode(const struct avro_schema *schema, struct slice datum)
 {
-    struct avro_decoding decoding = {0};
-    struct buf out = BUF_INIT, longer = BUF_INIT;
+    struct buf out = BUF_INIT, longer = BUF_INIT, origins = BUF_INIT;
+    struct avro_decoding decoding = {.origins = &origins};
     struct tg_errmsg msg = {0};
     struct json_doc *doc = NULL;
 
@@ -19,6 +32,8 @@ static void decode(const struct avro_schema *schema, struct slice datum)
         TG_CHECK(out.len <= AVRO_JSON_BYTES_BASE + datum.len * AVRO_JSON_BYTES_PER_BYTE);
         TG_CHECK(json_doc_parse(out.data, out.len, NULL, &doc, NULL) == 0);
         TG_CHECK(json_value_kind(json_value_get(decoding.description, "type")) == JSON_STRING);
+        TG_CHECK(schema->form != AVRO_FORM_TEXT ||
+                 count_origins(json_doc_root(doc)) == origins.len);
         buf_append(&longer, datum.data, datum.len);
         buf_append_u8(&longer, 0);
         TG_CHECK(schema->root->kind == AVRO_BYTES ||
@@ -27,6 +42,7 @@ static void decode(const struct avro_schema *schema, struct slice datum)
         TG_CHECK(msg.text[0] != '\0');
     }
     json_doc_close(doc);
+    buf_close(&origins);
     buf_close(&longer);
     buf_close(&out);
 }

@@ -494,3 +494,26 @@ def test_changed_values_do_not_displace_failures(cluster):
         c.load_ok(table, "1\t1.5", {"label": f"n{n}"})
     labels = [load["label"] for load in c.status("/api/_load_errors")["loads"]]
     assert labels == [f"n{n}" for n in range(299, 44, -1)] + ["failed"]
+
+
+@pytest.mark.parametrize("headers", [{}, {"columns": "k, x, a = x", "jsonpaths": '["$.k", "$.a"]'}])
+def test_members_that_a_struct_lacks_are_unknown_fields(c, headers):
+    table = create(c, "a STRUCT<x:DECIMAL(3,1), s:ARRAY<STRUCT<p:INT>>>")
+    for value, names, unknown, change in [
+        ({"x": 1, "y": 2, "z": None}, "a.y", 1, "stored without unknown fields"),
+        (
+            {"s": [{"p": 1, "q": 2}, {"q": 3, "p": 4}], 'y"': 1},
+            'a.y",a.s.q',
+            3,
+            "stored without unknown fields",
+        ),
+        ({"x": 1.25, "y": 2}, "a.y", 1, "rounded"),
+        ({"y": 2}, "a.y", 1, "became NULL"),
+    ]:
+        body = lines({"k": 1, "a": value})
+        response = c.load_ok(table, body, JSON | headers | {"report_conversions": "true"})
+        assert response.get("UnknownFieldNames") == names
+        assert response["NumberUnknownFields"] == unknown
+        assert [entry["Change"] for entry in response["Conversions"]] == [change]
+        for exact in (EXACT, ROUNDING):
+            assert "the STRUCT has no field" in refusal(c, table, body, JSON | headers | exact)

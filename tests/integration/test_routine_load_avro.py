@@ -189,34 +189,116 @@ def test_values_reach_their_columns(cluster, broker, stub):
     ]
 
 
-@pytest.mark.parametrize("mapping", ["names", "paths", "root", "expressions"])
-def test_a_string_is_not_read_as_hexadecimal(cluster, broker, stub, mapping):
+@pytest.mark.parametrize("mapping", ["names", "paths", "root", "copies"])
+def test_strings_and_bytes_are_promoted(cluster, broker, stub, mapping):
+    """The first schema has strings, the second bytes, and the third unions of both."""
     c = cluster(1, 1)
-    row = record("Row", k="int", v="string", b=["bytes", "string"])
-    rows_sent = [(1, "0x41", 0, b"A"), (2, "", 1, "0x41"), (3, "", 1, "\\x41"), (4, "", 0, b"0x41")]
-    props, clauses = {}, ""
-    if mapping == "paths":
-        row = record("Row", id="int", b="string", inner=record("Inner", x=["bytes", "string"]))
-        props = {"jsonpaths": '["$.id", "$.b", "$.inner.x"]'}
-    elif mapping == "root":
-        row = record("Rows", rows={"type": "array", "items": row})
-        rows_sent = [(1, *values, 0) for values in rows_sent]
-        props = {"json_root": "$.rows", "strip_outer_array": "true"}
-    elif mapping == "expressions":
-        row = record("Row", k="int", v="string", o=record("Inner", x=["bytes", "string"]))
-        clauses = "COLUMNS (k, v, o, b = get_json_string(o, '$.x'), text = CAST(v AS BINARY))"
-    stub.add(1, row)
-    broker.produce("t", [message(1, *values) for values in rows_sent])
-    columns = "k INT, v STRING, b BLOB" + (", text BLOB" if clauses else "")
-    job = start(c, broker, stub, columns, clauses, rejected_table="bad", **props)
-    job.wait("the batch commits", lambda row: row["Statistic"]["totalRows"] == 4)
-    stored = rows(c, "SELECT v, hex(b) FROM d.t ORDER BY k", 2)
-    assert stored == [["0x41", "41"], ["", "30783431"]]
-    for (reason,) in rows(c, "SELECT reason FROM d.bad", 2):
-        assert "the binary column `b` gets an Avro string" in reason
-    if clauses:
-        query = "SELECT hex(text), hex(unhex(substr(v, 3))) FROM d.t WHERE k = 1"
-        assert c.sql(query)["data"] == [["30783431", "41"]]
+    props, clauses = {}, "COLUMNS (k, x, y, v = x, b = y)" if mapping == "copies" else ""
+    for id, type in enumerate(["string", "bytes", ["string", "bytes"]], 1):
+        row = record("Row", k="int", v=type, b=type)
+        if mapping == "paths":
+            row = record("Row", k="int", b=type, inner=record("Inner", v=type))
+            props = {"jsonpaths": '["$.k", "$.b", "$.inner.v"]'}
+        elif mapping == "root":
+            row = record("Rows", rows={"type": "array", "items": row})
+            props = {"json_root": "$.rows", "strip_outer_array": "true"}
+        elif mapping == "copies":
+            row = record("Row", k="int", x=type, y=type)
+        stub.add(id, row)
+    texts = ["tea", "0x41", "A", "\\x41", "\\N", "", "é\0"]
+    sent = [(id, *branch, t) for id, *branch in [(1,), (2,), (3, 0), (3, 1)] for t in texts]
+    sent_rows = [(id, k, *value, *value) for k, (id, *value) in enumerate(sent)]
+    sent_rows += [(2, 100, "a", b"\xff"), (2, 101, b"\xff", "a")]
+    if mapping == "root":
+        sent_rows = [(id, 1, *values, 0) for id, *values in sent_rows]
+    broker.produce("t", [message(*values) for values in sent_rows])
+    job = start(c, broker, stub, "k INT, v STRING, b BLOB", clauses, rejected_table="bad", **props)
+    row = job.wait("all are read", lambda row: row["Statistic"]["totalRows"] == len(sent_rows))
+    assert (row["Statistic"]["errorRows"], row["Statistic"]["changedValues"]) == (1, 0)
+    expected = [[text.encode().hex().upper()] * 2 for *_, text in sent] + [["61", "FF"]]
+    assert rows(c, "SELECT hex(v), hex(b) FROM d.t ORDER BY k", len(expected)) == expected
+    assert "is not valid UTF-8" in rows(c, "SELECT reason FROM d.bad", 1)[0][0]
+
+
+def test_expressions_read_bytes_as_text(cluster, broker, stub):
+    c = cluster(1, 1)
+    symbols = {"type": "enum", "name": "E", "symbols": ["0x41"]}
+    stub.add(2, record("Row", k="int", e=symbols, x="bytes", unread="bytes"))
+    stub.add(3, "bytes")
+    broker.produce("t", [message(2, 1, 0, "tea", b"\xff")], key=message(3) + b"key")
+    clauses = (
+        "INCLUDE METADATA (KEY AS id), "
+        "COLUMNS (k, e, x, unread, v = upper(x), b = CAST(x AS BINARY))"
+    )
+    start(c, broker, stub, "k INT, e STRING, v STRING, b BLOB, id STRING", clauses).wait_keys([1])
+    assert c.scan("t") == [["1", "0x41", "TEA", "0x746561", "key"]]
+
+
+@pytest.mark.parametrize(
+    ("columns", "reason"),
+    [
+        ("k, x, b = concat(x, '')", "is assigned text that is computed from 'x'"),
+        ("k, x, b = x, v = upper(x)", "'x' is loaded into a VARBINARY column"),
+    ],
+)
+def test_hexadecimal_text_is_not_taken_for_the_value(cluster, broker, stub, columns, reason):
+    c = cluster(1, 1)
+    stub.add(2, record("Row", k="int", x="bytes"))
+    broker.produce("t", [message(2, 1, "0x41")])
+    job = start(c, broker, stub, "k INT, v STRING, b BLOB", f"COLUMNS ({columns})")
+    row = job.wait("it is read", lambda row: row["State"] == "PAUSED" or c.scan("t"))
+    assert reason in row["ReasonOfStateChanged"]
+
+
+@pytest.mark.parametrize("is_exact", [False, True])
+def test_bytes_of_a_union_in_a_document_are_a_change(cluster, broker, stub, is_exact):
+    c = cluster(1, 1)
+    union = ["string", "bytes"]
+    plain = {"type": "array", "items": ["null", "bytes"]}
+    stub.add(2, record("Row", k="int", j=union, a={"type": "array", "items": union}, plain=plain))
+    branches = [(1, 0, 0), (2, 1, 0), (3, 0, 1)]
+    broker.produce("t", [message(2, k, j, "A", 1, a, "A", 0, 1, 1, "A", 0) for k, j, a in branches])
+    c.sql("CREATE DATABASE d")
+    c.sql(
+        "CREATE TABLE d.t (k INT, j JSON, a ARRAY<STRING>, plain JSON) DUPLICATE KEY (k) "
+        f"PROPERTIES ('exact' = '{str(is_exact).lower()}')"
+    )
+    job = start(c, broker, stub, None, rejected_table="bad")
+    counts = job.wait("all are read", lambda row: row["Statistic"]["totalRows"] == 3)["Statistic"]
+    assert (counts["changedValues"], counts["errorRows"]) == ((0, 2) if is_exact else (2, 0))
+    for (reason,) in rows(c, "SELECT reason FROM d.bad", counts["errorRows"]):
+        assert "bytes of a union as hexadecimal text" in reason
+
+
+@pytest.mark.parametrize(
+    ("type", "value", "reason"),
+    [
+        ("bytes", ["A"], "`v` is binary, but its column is text"),
+        (["string", "bytes"], [1, "A"], "bytes in a union with a string"),
+    ],
+)
+def test_bytes_of_a_change_event_need_a_binary_column(cluster, broker, stub, type, value, reason):
+    c = cluster(1, 1)
+    stub.add(2, record("Envelope", op="string", after=record("Value", k="int", v=type)))
+    stub.add(3, record("Key", k="int"))
+    broker.produce("t", [message(2, "c", 1, *value)], key=message(3, 1))
+    c.sql("CREATE DATABASE d")
+    c.sql(
+        "CREATE TABLE d.t (k INT PRIMARY KEY, v STRING) "
+        "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')"
+    )
+    job = start(c, broker, stub, None, envelope="debezium")
+    row = job.wait("it is read", lambda row: row["State"] == "PAUSED" or c.scan("t"))
+    assert reason in row["ReasonOfStateChanged"]
+
+
+def test_a_member_that_a_struct_lacks_is_an_unknown_field(cluster, broker, stub):
+    c = cluster(1, 1)
+    stub.add(2, record("Row", k="int", a=record("A", x="int", y="int")))
+    broker.produce("t", [message(2, 1, 2, 3)])
+    counts = start(c, broker, stub, "k INT, a STRUCT<x:INT>").wait_keys([1])["Statistic"]
+    assert (counts["changedValues"], counts["unknownFields"]) == (1, 1)
+    assert counts["unknownFieldNames"] == "a.y"
 
 
 def test_a_large_response_of_another_server_is_lag(cluster, broker, stub):
@@ -485,6 +567,28 @@ def test_a_float_keeps_its_value(cluster, broker, stub):
     ]
 
 
+@pytest.mark.parametrize("mapping", ["map", "nested", "paths"])
+def test_a_float_is_found_within_other_types(cluster, broker, stub, mapping):
+    c = cluster(1, 1)
+    floats, exact = {"type": "map", "values": "float"}, "0.10000000149011612"
+    entries = encode(2) + encode("d") + TENTH + encode("t") + TENTH + encode(0)
+    columns, clauses, props, expected = "k INT, d DOUBLE, t STRING", "", {}, [float(exact), "0.1"]
+    if mapping == "map":
+        schema, datum, clauses = floats, entries, "COLUMNS (d, t, k = 1)"
+    elif mapping == "paths":
+        schema, datum = record("Row", k="int", m=floats), encode(1) + entries
+        props = {"jsonpaths": '["$.k", "$.m.d", "$.m.t"]'}
+    else:
+        schema = record("Row", k="int", m=record("M", x="float"), o=record("O", y="float"))
+        datum, columns = encode(1) + TENTH * 2, "k INT, m MAP<STRING,DOUBLE>, d DOUBLE"
+        clauses = "COLUMNS (k, m, o, d = get_json_double(o, '$.y'))"
+        expected = [f'{{"x":{exact}}}', float(exact)]
+    stub.add(2, schema)
+    broker.produce("t", [message(2) + datum])
+    start(c, broker, stub, columns, clauses, **props).wait_keys([1])
+    assert c.sql("SELECT * FROM d.t")["data"] == [[1, *expected]]
+
+
 def test_a_float_of_a_change_event_keeps_its_value(cluster, broker, stub):
     c = cluster(1, 1)
     value = record("Value", k="int", f="float", d="float")
@@ -531,6 +635,6 @@ def test_another_format_names_the_remedy(cluster, broker, format):
     c.create_table("t", "k INT NOT NULL, v STRING")
     broker.produce("t", [message(1, 1, "a")])
     job = Job(c, broker.address, "t", format=format)
-    job.wait_paused(f"set format=avro and {URL}")
+    assert "raise" not in job.wait_paused(f"set format=avro and {URL}")["ReasonOfStateChanged"]
     alter = f"ALTER ROUTINE LOAD FOR d.t PROPERTIES ('{URL}' = 'http://h')"
     assert "belongs in FROM KAFKA" in c.sql(alter, fails=True)
