@@ -324,12 +324,12 @@ groups:
           summary: After a new snapshot of Debezium, a table may have rows that its source has deleted.
           runbook: docs/operate/monitoring.md#tidegateroutineloadnewsnapshot
 
-      - alert: TidegateRoutineLoadColumnsUnfilled
+      - alert: TidegateRoutineLoadUnfilledColumns
         expr: tidegate_routine_load_unfilled_columns > 0
         labels: {severity: warning}
         annotations:
           summary: A job for Debezium has added columns, in which earlier rows may lack the source's values.
-          runbook: docs/operate/monitoring.md#tidegateroutineloadcolumnsunfilled
+          runbook: docs/operate/monitoring.md#tidegateroutineloadunfilledcolumns
 
       - alert: TidegateRoutineLoadLagging
         expr: tidegate_routine_load_lag > 1000000

@@ -467,7 +467,7 @@ tests:
       - series: tidegate_routine_load_unfilled_columns{cluster="good"}
         values: 0+0x60
     promql_expr_test:
-      - expr: sum by (cluster) (ALERTS{alertname="TidegateRoutineLoadColumnsUnfilled", alertstate="firing"})
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateRoutineLoadUnfilledColumns", alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{cluster="bad"}', value: 1}]
 

@@ -173,18 +173,19 @@ static int set_export_property(const struct named_text *property, struct job *jo
     return set(&job->source, property, msg);
 }
 
-/* Ends the reports of a new snapshot, and of the columns that need one. The property is not stored, so
- * later snapshots and columns are reported. */
-static int dismiss_snapshot(const char *value, struct job *job, struct tg_errmsg *msg)
+/* Ends the report that `value` names. The property is not stored, so later snapshots and columns are
+ * reported. */
+static int dismiss_report(const char *value, struct job *job, struct tg_errmsg *msg)
 {
-    if (!is_in(value, "true") || job->id == 0)
-        return tg_fail(
-            msg, TG_INVALID,
-            "invalid 'dismiss_snapshot' for job %s; it can only be set to true, with ALTER "
-            "ROUTINE LOAD, to end the reports of a new snapshot and of unfilled columns",
-            job->name);
-    message_summary_dismiss_snapshot(&job->summary);
-    job->unfilled = (struct unfilled_columns){0};
+    if (!is_in(value, "new_snapshot unfilled_columns") || job->id == 0)
+        return tg_fail(msg, TG_INVALID,
+                       "invalid 'dismiss' for job %s; it ends a report of the status, so set it to "
+                       "new_snapshot or unfilled_columns, with ALTER ROUTINE LOAD",
+                       job->name);
+    if (is_in(value, "new_snapshot"))
+        message_summary_dismiss_snapshot(&job->summary);
+    else
+        job->unfilled = (struct unfilled_columns){0};
     return 0;
 }
 
@@ -224,8 +225,8 @@ static int set_property(const struct statement *stmt, const struct named_text *p
             job->limits.error_rows = property->value[0] != '\0' ? UINT64_MAX : 0;
         return 0;
     }
-    if (job->kind == ROUTINE_LOAD && strcmp(name, "dismiss_snapshot") == 0)
-        return dismiss_snapshot(property->value, job, msg);
+    if (job->kind == ROUTINE_LOAD && strcmp(name, "dismiss") == 0)
+        return dismiss_report(property->value, job, msg);
     if (job->kind == ROUTINE_LOAD && strcmp(name, "evolve") == 0) {
         job->limits.evolves = is_in(property->value, "true");
         job->limits.changes_left = job->limits.evolves ? JOB_CHANGES_MAX : 0;

@@ -173,7 +173,7 @@ def test_columns_that_earlier_rows_lack_are_reported(cluster, broker, has_schema
 
     def dismiss(job):
         job.control("PAUSE")
-        job.resume_with(dismiss_snapshot="true")
+        job.resume_with(dismiss="unfilled_columns")
         wait_reports(c, {})
 
     c = cluster()
@@ -184,18 +184,18 @@ def test_columns_that_earlier_rows_lack_are_reported(cluster, broker, has_schema
     # The table is still empty when it gets `b`, but the batch has an earlier row. No row lacks `a`.
     job = follow("empty", {"k": 1, "a": "x"}, {"k": 2, "a": "x", "b": "y"})
     job.wait_keys([1, 2])
-    wait_reports(c, {"columns_unfilled": "`b`"})
+    wait_reports(c, {"unfilled_columns": "`b`"})
     c.leader().kill()
     c.coordinators[0].start()
     c.wait_healthy()
-    wait_reports(c, {"columns_unfilled": "`b`"})
+    wait_reports(c, {"unfilled_columns": "`b`"})
     assert gauge(c, "unfilled_columns") == 1
     dismiss(job)
 
     # The job has loaded nothing yet, but the table has rows.
     c.sql("INSERT INTO d.copied VALUES (1)")
     job = follow("copied", {"k": 2, "a": "x"})
-    wait_reports(c, {"columns_unfilled": "`a`"})
+    wait_reports(c, {"unfilled_columns": "`a`"})
     send("copied", {"k": 3, "a": "x", "b": "y"})
-    wait_reports(c, {"columns_unfilled": "`a`, `b`"})
+    wait_reports(c, {"unfilled_columns": "`a`, `b`"})
     dismiss(job)

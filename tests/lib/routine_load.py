@@ -108,7 +108,7 @@ def messages(keys):
 
 def reports(c):
     """The detail of each loss that the status reports for a Routine Load, by the end of its name."""
-    endings = ("_losing_values", "_paths_unmatched", "_new_snapshot", "_columns_unfilled")
+    endings = ("_losing_values", "_paths_unmatched", "_new_snapshot", "_unfilled_columns")
     return {
         problem["name"].removeprefix("routine_load_"): problem["tables"][0].get("detail")
         for problem in c.status("/api/status")["problems"]
@@ -129,5 +129,5 @@ def apply_snapshot_remedy(job):
     job.control("PAUSE")
     for statement in remedy.split("; "):
         job.c.sql(statement)
-    job.resume_with(dismiss_snapshot="true")
+    job.resume_with(dismiss="new_snapshot")
     return remedy

@@ -296,13 +296,13 @@ def test_defaults_of_new_columns_are_reported(p):
     p.db.execute("ALTER TABLE grown ALTER dropped DROP DEFAULT")
     p.db.execute("INSERT INTO grown (k) VALUES (2)")
     job.wait_keys([1, 2])
-    wait_reports(p.c, {"columns_unfilled": ", ".join(f"`{name}`" for name in added)})
+    wait_reports(p.c, {"unfilled_columns": ", ".join(f"`{name}`" for name in added)})
 
     p.restart_debezium(**{"snapshot.mode": "always"})
     query = "SELECT constant, dropped FROM d.grown WHERE k = 1"
     p.worker.wait_until("the row is filled", lambda: p.c.sql(query)["data"] == [[5, 5]])
     job.control("PAUSE")
-    job.resume_with(dismiss_snapshot="true")
+    job.resume_with(dismiss="unfilled_columns")
     wait_reports(p.c, {})
 
 

@@ -231,8 +231,8 @@ def test_iceberg_equals_what_was_produced(cluster, kafka, tokens, registry, tmp_
     assert rows == source.expected(names)
     assert row["Statistic"]["errorRows"] == 0
     assert len(set(client.accepted)) > len(c.participants)
-    wait_reports(c, {"columns_unfilled": "`city`, `shipped`"})
+    wait_reports(c, {"unfilled_columns": "`city`, `shipped`"})
     job.control("PAUSE")
-    job.resume_with(dismiss_snapshot="true")
+    job.resume_with(dismiss="unfilled_columns")
     tide.wait_until("the status is clean", lambda: c.status("/api/status")["problems"] == [])
     print(f"{len(rows)} rows from {sum(source.ends)} messages, with {len(client.tokens)} tokens")

@@ -280,12 +280,12 @@ PROBLEM(routine_load_paths_unmatched, WARNING, 0, "TidegateRoutineLoadPathsUnmat
     "monitoring.md#tidegateroutineloadpathsunmatched")
 PROBLEM(routine_load_new_snapshot, WARNING, 0, "TidegateRoutineLoadNewSnapshot",
     "These Routine Loads have met a new snapshot of Debezium. Their tables may still have rows that the source deleted before it.",
-    "Wait until Debezium has completed the snapshot and the job's Lag is 0, and pause the job. Apply the remedy that is named with the table; it loses rows unless the snapshot has the whole table and the job is the only writer. Then run `ALTER ROUTINE LOAD FOR {db}.{name} PROPERTIES ('dismiss_snapshot' = 'true')` and resume the job. That also ends the job's report of unfilled columns.",
+    "Wait until Debezium has completed the snapshot and the job's Lag is 0, and pause the job. Apply the remedy that is named with the table; it loses rows unless the snapshot has the whole table and the job is the only writer. Then run `ALTER ROUTINE LOAD FOR {db}.{name} PROPERTIES ('dismiss' = 'new_snapshot')` and resume the job.",
     "monitoring.md#tidegateroutineloadnewsnapshot")
-PROBLEM(routine_load_columns_unfilled, WARNING, 0, "TidegateRoutineLoadColumnsUnfilled",
+PROBLEM(routine_load_unfilled_columns, WARNING, 0, "TidegateRoutineLoadUnfilledColumns",
     "These Routine Loads have added columns for Debezium's events. Earlier rows have NULL in them, even if the source gave those rows a value, such as a default.",
-    "If the source did, let Debezium take an incremental or a new snapshot, or set the values with UPDATE. Then pause the job, run `ALTER ROUTINE LOAD FOR {db}.{name} PROPERTIES ('dismiss_snapshot' = 'true')` and resume it. That also ends the job's report of a new snapshot, so apply the remedy of any such report first.",
-    "monitoring.md#tidegateroutineloadcolumnsunfilled")
+    "If the source did, let Debezium take an incremental or a new snapshot, or set the values with UPDATE. Then pause the job, run `ALTER ROUTINE LOAD FOR {db}.{name} PROPERTIES ('dismiss' = 'unfilled_columns')` and resume the job.",
+    "monitoring.md#tidegateroutineloadunfilledcolumns")
 PROBLEM(routine_load_lagging, WARNING, 0, "TidegateRoutineLoadLagging",
     "These Routine Loads are over a million messages behind.",
     "Raise their desired_concurrent_number, or add participants.",

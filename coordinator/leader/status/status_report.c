@@ -211,7 +211,7 @@ static void judge_object(struct report *report, const struct object_facts *objec
                   NULL);
     add_object_if(report, object->has_new_snapshot, PROBLEM_routine_load_new_snapshot, object,
                   NULL);
-    add_object_if(report, object->has_unfilled_columns, PROBLEM_routine_load_columns_unfilled,
+    add_object_if(report, object->has_unfilled_columns, PROBLEM_routine_load_unfilled_columns,
                   object, NULL);
     add_object_if(report, object->lag > STATUS_LAG, PROBLEM_routine_load_lagging, object, NULL);
     add_object_if(report, object->export_fails, PROBLEM_export_failing, object, NULL);
