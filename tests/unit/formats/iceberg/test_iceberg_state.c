@@ -165,6 +165,49 @@ static void test_level_3(void **unused)
     buf_close(&fresh);
 }
 
+/* Time zones, reshaped fields and erasure. The numbers do not fit a narrower type. */
+static void test_level_4(void **unused)
+{
+    static uint8_t bytes[GOLDEN_BYTES_MAX];
+    const uint64_t wide = UINT64_C(1) << 63;
+    struct iceberg_field field = {
+        .id = 1, .type.kind = TYPE_DATETIME, .zone = "Asia/Tokyo", .reshaped_at = UINT32_MAX};
+    struct iceberg_state state = {
+        .location = (char[]){"s3://lake/orders"},
+        .current = {.field_count = 1, .fields = &field, .erased = wide + 2},
+        .snapshot_count = 1,
+        .snapshots = &(struct iceberg_snapshot){.id = 3, .erased = wide + 4},
+        .retired_count = 1,
+        .retired = &(struct iceberg_retired){.until = 5, .has_delete_manifest = true},
+        .timestamp_zone = "Europe/Oslo",
+        .replaced = {.first = wide + 6,
+                     .until = wide + 7,
+                     .superseded_us = wide + 8,
+                     .erased = wide + 9},
+        .before_kept = wide + 10};
+    struct buf fresh = BUF_INIT;
+    char name[ICEBERG_NAME_BYTES];
+
+    (void)unused;
+    assert_int_equal(iceberg_state_encode(&state, &fresh), 0);
+    const struct slice stored = golden_read("export-state-v1-level4.bin", &fresh, bytes);
+    assert_true(slice_equal(stored, buf_slice(&fresh)));
+    assert_int_equal(iceberg_state_decode(stored, &state), 0);
+    assert_string_equal(state.current.fields->zone, "Asia/Tokyo");
+    assert_true(state.current.fields->reshaped_at == UINT32_MAX &&
+                state.current.erased == wide + 2);
+    assert_true(state.snapshots->erased == wide + 4 && state.retired->has_delete_manifest);
+    assert_string_equal(state.timestamp_zone, "Europe/Oslo");
+    assert_true(state.replaced.first == wide + 6 && state.replaced.until == wide + 7);
+    assert_true(state.replaced.superseded_us == wide + 8 && state.replaced.erased == wide + 9);
+    assert_int_equal(state.before_kept, wide + 10);
+    record_close(iceberg_state_record, &state);
+    buf_close(&fresh);
+
+    iceberg_object_name((struct iceberg_object){11, 12}, ICEBERG_HIDDEN_STATE, name);
+    assert_string_equal(name, "metadata/_11-000000000000000c.state");
+}
+
 static void test_used_percent(void **unused)
 {
     struct iceberg_partition partitions[2] = {[1].file_count = ICEBERG_FILES_MAX / 2};
@@ -180,6 +223,7 @@ static void test_used_percent(void **unused)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_v1), cmocka_unit_test(test_level_3),
+                                       cmocka_unit_test(test_level_4),
                                        cmocka_unit_test(test_used_percent)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

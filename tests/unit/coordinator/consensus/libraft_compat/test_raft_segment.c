@@ -239,6 +239,15 @@ static void test_only_the_last_used_segment_may_be_torn(void **state)
     test_dir_remove(&dir);
 }
 
+/* Segments of 0.4.0 have these values at this place. */
+static void test_marks_are_pinned(void **state)
+{
+    (void)state;
+    write_segment(sound, 3, 7);
+    assert_int_equal(sound[offset_of(3) + 25], 1);
+    assert_int_equal(sound[offset_of(4) + 25], 2);
+}
+
 unsigned byteCrc32(const void *buf, size_t size, unsigned init);
 
 static void test_unmarked_segment_is_treated_as_before(void **state)
@@ -268,6 +277,7 @@ int main(void)
         cmocka_unit_test(test_torn_write_is_cut_off),
         cmocka_unit_test(test_short_file_is_cut_off),
         cmocka_unit_test(test_only_the_last_used_segment_may_be_torn),
+        cmocka_unit_test(test_marks_are_pinned),
         cmocka_unit_test(test_unmarked_segment_is_treated_as_before),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
