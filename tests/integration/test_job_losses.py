@@ -182,16 +182,26 @@ def test_new_snapshot_and_its_remedy(cluster, broker, partitions, definition):
     assert gauge(c, "new_snapshot") == 1
 
 
+def test_first_snapshot_of_a_table_with_copied_rows(cluster, broker):
+    c = cluster()
+    source = Source(c, broker, 1, SEQUENCE_COLUMN)
+    c.sql("INSERT INTO d.t VALUES (1, 0, 0), (7, 0, 0)")
+    assert source.send("r", [1, 2], lsn=100)
+    apply_snapshot_remedy(source.job)
+    c.wait_published()
+    assert source.keys() == [1, 2]
+
+
 def test_no_statement_removes_the_rows_of_another_job(cluster, broker):
     c = cluster()
     source = Source(c, broker, 1, SEQUENCE_COLUMN)
+    assert not source.send("r", [1, 2], lsn=100)
     broker.create_topic("shard")
     broker.produce("shard", ['{"op": "c", "after": {"k": 100}}'])
     c.sql(
         "CREATE ROUTINE LOAD d.shard ON t PROPERTIES ('envelope' = 'debezium') "
         f"FROM KAFKA ('kafka_broker_list' = '{broker.address}', 'kafka_topic' = 'shard')"
     )
-    assert not source.send("r", [1, 2], lsn=100)
     assert source.send("r", [1], lsn=200)
     remedy = tide.wait_until("the status reports it", lambda: reports(c).get("new_snapshot"))
     assert remedy == "remedy: compare the table with its sources, since another job loads it too"

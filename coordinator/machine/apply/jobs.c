@@ -834,13 +834,25 @@ static bool may_enter_snapshot_midway(const struct job *job, const struct job_ba
     return has_gap;
 }
 
-/* Adds the summary of a batch to that of its job. Call it before the batch changes the job otherwise.
- *
- * Rows that the job loaded before feature level 4 count as older than any snapshot. If a snapshot
- * follows them directly, some of them may be part of it, so its start is unknown. */
-static void add_summary(struct job *job, const struct job_batch *batch)
+static bool is_at_offset_zero(const struct job *job)
 {
-    const bool has_unsummarized_rows = job->summary.oldest_event_ms == 0 && job->counts.loaded > 0;
+    for (uint32_t i = 0; i < job->cursor_count; i++)
+        if (job->cursors[i].offset != 0)
+            return false;
+    return true;
+}
+
+/* Adds the summary of a batch to that of its job. Call it before the batch changes the job otherwise,
+ * and before its rows are visible.
+ *
+ * Rows that precede the first event of the summary count as older than any snapshot: those that the
+ * table already had, and those that the job loaded before feature level 4. If that first event is of a
+ * snapshot, earlier messages may be part of the snapshot too, so its start is unknown. */
+static void add_summary(const struct state *state, struct job *job, const struct job_batch *batch)
+{
+    const struct table *table = catalog_stored_table(&state->catalog, job->targets[0].table);
+    const bool has_rows = job->counts.loaded > 0 || (table != NULL && table->row_estimate > 0);
+    const bool has_unsummarized_rows = job->summary.oldest_event_ms == 0 && has_rows;
     struct message_summary summary = batch->summary;
 
     if (summary.snapshot.time_ms != 0 && may_enter_snapshot_midway(job, batch))
@@ -849,7 +861,7 @@ static void add_summary(struct job *job, const struct job_batch *batch)
     if (!has_unsummarized_rows || summary.oldest_event_ms == 0)
         return;
     job->summary.oldest_event_ms = 1;
-    if (summary.snapshot.time_ms == summary.oldest_event_ms)
+    if (summary.snapshot.time_ms == summary.oldest_event_ms && !is_at_offset_zero(job))
         job->summary.snapshot.offset = SNAPSHOT_OFFSET_UNKNOWN;
 }
 
@@ -857,7 +869,7 @@ void job_add_batch(struct state *state, const struct job_batch *batch, version_t
 {
     struct job *job = jobs_find_running(state, batch);
 
-    add_summary(job, batch);
+    add_summary(state, job, batch);
     for (uint32_t i = 0; i < batch->range_count; i++) {
         struct job_cursor *cursor = job_find_cursor(job, batch->ranges[i].partition);
         /* A cursor that does not move keeps its fingerprints, which a probe may have found since the

@@ -180,6 +180,28 @@ static void test_gap_before_a_snapshot_without_a_sequence_column(void **state)
     assert_false(knows_snapshot_start());
 }
 
+static void test_first_snapshot_of_a_table_with_rows(void **state)
+{
+    (void)state;
+    const char *statements[] = {SEQUENCED KAFKA(FIRST_ONLY), CREATE ENVELOPE KAFKA(FIRST_ONLY)};
+    struct catalog *catalog = &fake_consensus_state(f.scene.fake)->catalog;
+
+    create_sequenced_table();
+    for (size_t i = 0; i < 2; i++) {
+        for (int64_t offset = 0; offset < 2; offset++) {
+            sql(statements[i]);
+            catalog_table_by_id(catalog, job()->targets[0].table)->row_estimate = 1;
+            job()->cursors[0].offset = offset; /* an earlier message may be of the snapshot */
+            read_event(0, 20, 1);
+            assert_int_equal(knows_snapshot_start(), offset == 0);
+            message_summary_dismiss_snapshot(&job()->summary);
+            read_event(0, 30, 1);
+            assert_false(message_summary_has_new_snapshot(&job()->summary));
+            sql("STOP ROUTINE LOAD FOR j");
+        }
+    }
+}
+
 static void test_offset_of_a_snapshot_belongs_to_one_log(void **state)
 {
     (void)state;
@@ -245,6 +267,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_offset_of_a_snapshot_belongs_to_one_log, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_first_snapshot_of_a_table_with_rows, setup, teardown),
         cmocka_unit_test_setup_teardown(test_level_3_gets_no_new_field, setup, teardown),
         cmocka_unit_test_setup_teardown(test_syntax_of_metadata, setup, teardown),
     };
