@@ -8,17 +8,23 @@
 enum { HEADER_BYTES = 5 };
 
 struct avro_entry {
-    int32_t id;
+    int64_t name;               /* from entry_name() */
     struct avro_schema *schema; /* NULL if it is unusable */
     UT_hash_handle hh;
     char fault[];
 };
 
-static const struct avro_entry *find(const struct avro_schemas *schemas, int32_t id)
+static int64_t entry_name(int32_t id, bool is_key)
 {
+    return (int64_t)id * 2 + is_key;
+}
+
+static const struct avro_entry *find(const struct avro_schemas *schemas, int32_t id, bool is_key)
+{
+    const int64_t name = entry_name(id, is_key);
     const struct avro_entry *entry;
 
-    HASH_FIND(hh, schemas->entries, &id, sizeof id, entry);
+    HASH_FIND(hh, schemas->entries, &name, sizeof name, entry);
     return entry;
 }
 
@@ -30,8 +36,8 @@ bool avro_message_id(struct slice message, int32_t *id)
     return true;
 }
 
-int avro_message_decode(const struct avro_schemas *schemas, struct slice message, struct buf *out,
-                        struct avro_decoding *decoding, struct tg_errmsg *msg)
+static int decode(const struct avro_schemas *schemas, struct slice message, bool is_key,
+                  struct buf *out, struct avro_decoding *decoding, struct tg_errmsg *msg)
 {
     int32_t id = 0;
 
@@ -39,7 +45,7 @@ int avro_message_decode(const struct avro_schemas *schemas, struct slice message
         return tg_fail(msg, TG_SYNTAX,
                        "it does not begin with a zero byte and a schema id; check that the "
                        "producer uses a schema registry's Avro serializer");
-    const struct avro_entry *entry = find(schemas, id);
+    const struct avro_entry *entry = find(schemas, id, is_key);
     if (entry == NULL)
         return tg_fail(msg, TG_SYNTAX,
                        "the schema registry has no schema %d; check that the producer uses the "
@@ -54,24 +60,36 @@ int avro_message_decode(const struct avro_schemas *schemas, struct slice message
     return err == 0 || err == TG_NOMEM ? err : tg_wrap(msg, err, "with schema %d", id);
 }
 
-bool avro_schemas_has(const struct avro_schemas *schemas, int32_t id)
+int avro_message_decode(const struct avro_schemas *schemas, struct slice message, struct buf *out,
+                        struct avro_decoding *decoding, struct tg_errmsg *msg)
 {
-    return find(schemas, id) != NULL;
+    return decode(schemas, message, false, out, decoding, msg);
 }
 
-void avro_schemas_add(struct avro_schemas *schemas, int32_t id, struct avro_schema *schema,
-                      const char *fault)
+int avro_message_decode_key(const struct avro_schemas *schemas, struct slice key, struct buf *out,
+                            struct avro_decoding *decoding, struct tg_errmsg *msg)
+{
+    return decode(schemas, key, true, out, decoding, msg);
+}
+
+bool avro_schemas_has(const struct avro_schemas *schemas, int32_t id, bool is_key)
+{
+    return find(schemas, id, is_key) != NULL;
+}
+
+void avro_schemas_add(struct avro_schemas *schemas, int32_t id, bool is_key,
+                      struct avro_schema *schema, const char *fault)
 {
     const size_t fault_len = schema == NULL ? strlen(fault) : 0;
     const size_t bytes = sizeof(struct avro_entry) + fault_len + 1;
     struct avro_entry *entry = tg_must_calloc(1, bytes);
 
-    TG_CHECK(!avro_schemas_has(schemas, id));
-    entry->id = id;
+    TG_CHECK(!avro_schemas_has(schemas, id, is_key));
+    entry->name = entry_name(id, is_key);
     entry->schema = schema;
     if (schema == NULL)
         memcpy(entry->fault, fault, fault_len);
-    HASH_ADD(hh, schemas->entries, id, sizeof id, entry);
+    HASH_ADD(hh, schemas->entries, name, sizeof entry->name, entry);
     schemas->bytes += bytes + (schema != NULL ? schema->bytes : 0);
 }
 

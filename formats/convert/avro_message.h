@@ -6,8 +6,11 @@
 
 #include "formats/convert/avro_datum.h"
 
-/* The schemas of one registry, by id. It starts zeroed. One thread at a time. The source of a load adds
- * the schema of each message before the parser gets that message, and removes none during the load. */
+/* The schemas of one topic, by id. Keys and values have separate entries, because their subjects may be in
+ * different contexts of the registry, where one id means different schemas.
+ *
+ * It starts zeroed. One thread at a time. The source of a load adds the schema of each message before the
+ * parser gets that message, and removes none during the load. */
 struct avro_schemas {
     struct avro_entry *entries; /* private */
     size_t bytes;               /* an estimate of their memory */
@@ -15,17 +18,20 @@ struct avro_schemas {
 
 /* Whether the text is in the wire format. If so, sets *id, which is not negative. */
 bool avro_message_id(struct slice message, int32_t *id);
-/* Appends the message as JSON, with a description that is valid until avro_schemas_clear. Fails
+/* Appends a message's value as JSON, with a description that is valid until avro_schemas_clear. Fails
  * as avro_datum_decode does; also with TG_SYNTAX for another format or an id that the set lacks, and with
  * TG_INVALID for an id whose schema is unusable. */
 int avro_message_decode(const struct avro_schemas *schemas, struct slice message, struct buf *out,
                         struct avro_decoding *decoding, struct tg_errmsg *msg);
+/* The same for a message's key. */
+int avro_message_decode_key(const struct avro_schemas *schemas, struct slice key, struct buf *out,
+                            struct avro_decoding *decoding, struct tg_errmsg *msg);
 
-bool avro_schemas_has(const struct avro_schemas *schemas, int32_t id);
+bool avro_schemas_has(const struct avro_schemas *schemas, int32_t id, bool is_key);
 /* Adds an id that the set lacks, and takes over its schema. If that is NULL, `fault` says why the id's
  * schema is unusable, and is copied. */
-void avro_schemas_add(struct avro_schemas *schemas, int32_t id, struct avro_schema *schema,
-                      const char *fault);
+void avro_schemas_add(struct avro_schemas *schemas, int32_t id, bool is_key,
+                      struct avro_schema *schema, const char *fault);
 void avro_schemas_clear(struct avro_schemas *schemas);
 
 #endif

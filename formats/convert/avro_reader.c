@@ -180,7 +180,8 @@ static int decode_key(struct avro_reader *r, struct avro_json *json, struct tg_e
         !avro_reader_decodes_keys(r->mapping, r->options))
         return 0;
     buf_clear(&r->key);
-    const int err = avro_message_decode(r->options->avro, json->key, &r->key, &decoding, reason);
+    const int err =
+        avro_message_decode_key(r->options->avro, json->key, &r->key, &decoding, reason);
 
     json->key_schema = decoding.description;
     json->key = buf_slice(&r->key);

@@ -106,7 +106,7 @@ static bool put_avro_key(const struct avro_schemas *schemas, struct slice key,
     struct json_doc *doc = NULL;
     struct avro_decoding decoding = {0};
     struct buf bytes = BUF_INIT;
-    const int err = avro_message_decode(schemas, key, out, &decoding, NULL);
+    const int err = avro_message_decode_key(schemas, key, out, &decoding, NULL);
 
     TG_CHECK(err == 0 || out->err != 0);
     if (err != 0)

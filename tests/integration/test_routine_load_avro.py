@@ -334,7 +334,7 @@ def test_an_id_is_unknown_only_until_it_is_registered(cluster, broker, stub):
     broker.produce("t", [message(2, 1, "a")] * 200 + [message(3)])
     job = start(c, broker, stub, rejected_table="bad", max_batch_interval=600, max_batch_rows=202)
     tide.wait_until("the last id is looked up", lambda: stub.count(3))
-    assert stub.count(2) <= 10
+    assert stub.count(2) <= 20  # a lookup asks with and without the subject
     stub.add(2, record("Row", k="int", v="string"))
     broker.produce("t", [message(2, 2, "b")])
     job.wait("the batch commits", lambda row: row["Statistic"]["totalRows"] == 202)

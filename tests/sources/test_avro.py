@@ -315,3 +315,37 @@ def test_a_context_is_part_of_the_address(cluster, kafka, registry):
     produce(kafka, "staged", [(None, value)])
     registry.url += "/contexts/.staging"
     start(cluster(1, 1), kafka, registry, "staged", "k INT").wait_keys([7])
+
+
+def test_the_subject_finds_the_context(cluster, kafka, registry):
+    """The ids 1 and 2 and the subject "part" mean other schemas in each context. Keys are in the default one."""
+
+    def register(subject, schema, *subjects):
+        schema = Schema(
+            json.dumps(schema), "AVRO", [SchemaReference("Part", s, 1) for s in subjects]
+        )
+        return registry.client.register_schema(subject, schema)
+
+    register("part", record("Part", b="int", a="int"))
+    register(":.staging:part", record("Part", a="int", b="int"))
+    assert register("found-key", record("Key", id="int")) == 2
+    assert register(":.staging:found-value", record("Row", p="Part"), "part") == 2
+    produce(kafka, "found", [(b"\0\0\0\0\2\2", b"\0\0\0\0\2\4\6")])
+    c = cluster(1, 1)
+    clauses = "INCLUDE METADATA (KEY AS k)"
+    start(c, kafka, registry, "found", "a INT, k STRING", clauses, jsonpaths='["$.p.a"]').wait_keys(
+        [2]
+    )
+    assert select(c, "SELECT a, k FROM d.found", 1) == [[2, '{"id":1}']]
+
+
+@pytest.mark.parametrize("topic, subject", [("usual", "usual-value"), ("named", "Row")])
+def test_references_with_a_context_in_the_address(cluster, kafka, registry, topic, subject):
+    """If a subject is named after its record, the registry has no schema for the topic's subject."""
+    part = Schema(json.dumps(record("Part", k="int")), "AVRO")
+    row = Schema(json.dumps(record("Row", p="Part")), "AVRO", [SchemaReference("Part", "part", 1)])
+    registry.client.register_schema(":.staging:part", part)
+    assert registry.client.register_schema(f":.staging:{subject}", row) == 2
+    produce(kafka, topic, [(None, b"\0\0\0\0\2\x0e")])
+    registry.url += "/contexts/.staging"
+    start(cluster(1, 1), kafka, registry, topic, "k INT", jsonpaths='["$.p.k"]').wait_keys([7])

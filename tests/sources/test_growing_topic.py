@@ -4,6 +4,7 @@
 import re
 import time
 
+import pytest
 from confluent_kafka import Producer, TopicPartition, admin
 
 import tide
@@ -64,6 +65,73 @@ def test_topic_grows_while_the_job_is_paused_and_while_it_runs(cluster, kafka):
         topic.grow() if step % 7 == 3 else topic.flush()
     topic.check(job)
     assert c.status("/api/_load_errors")["loads"] == []
+
+
+def load_first_row(c, kafka, name):
+    """Returns a topic whose job has loaded one row and stopped. Later events have lower timestamps."""
+    topic = Topic(kafka, name, 1)
+    c.sql("CREATE DATABASE d")
+    create_table(c, name)
+    topic.write(1, "first")
+    topic.flush()
+    job = Job(c, kafka.address, name, **ENVELOPE)
+    topic.check(job)
+    job.control("STOP")
+    topic.time_ms -= 60_000
+    topic.send(9, None)
+    return topic
+
+
+@pytest.mark.parametrize("start", ["number", "end", "altered"])
+def test_later_offset_wins_after_unread_messages(cluster, kafka, start):
+    c = cluster(1, 1)
+    topic = load_first_row(c, kafka, name := f"from_{start}")
+    topic.flush()
+    offset = {"number": 2, "end": "OFFSET_END", "altered": 99}[start]
+    job = Job(
+        c, kafka.address, name, source={"kafka_partitions": 0, "kafka_offsets": offset}, **ENVELOPE
+    )
+    if start == "altered":
+        job.wait_paused("out of range")
+        job.resume_with({"kafka_partitions": 0, "kafka_offsets": 2})
+    job.wait("it has its offset", lambda row: row["Progress"].get("0") == "1")
+    topic.write(1, "second")
+    topic.flush()
+    topic.check(job)
+    assert c.sql(f"SELECT kafka_time FROM d.{name}")["data"] == [[topic.records[0][3]]]
+
+
+@pytest.mark.parametrize("hidden", [0, 1])
+def test_skipped_message_of_the_year_2100(cluster, kafka, hidden):
+    """A search by time cannot see the messages between that one and the job's offset."""
+    c, name = cluster(1, 1), f"future{hidden}"
+    topic = load_first_row(c, kafka, name)
+    setting = admin.ConfigEntry(
+        "message.timestamp.after.max.ms",
+        str(2**63 - 1),
+        incremental_operation=admin.AlterConfigOpType.SET,
+    )
+    resource = admin.ConfigResource("topic", name, incremental_configs=[setting])
+    topic.admin.incremental_alter_configs([resource])[resource].result(tide.DEADLINE_S)
+    tide.wait_until(
+        "the broker has the setting",
+        lambda: (
+            topic.admin.describe_configs([resource])[resource].result()[setting.name].value
+            == setting.value
+        ),
+    )
+    topic.records.append((0, None, None, 4_102_444_800_000))
+    for _ in range(hidden):
+        topic.send(9, None)
+    source = {"kafka_partitions": 0, "kafka_offsets": len(topic.records)}
+    topic.write(1, "second")
+    topic.flush()
+    job = Job(c, kafka.address, name, source=source, **ENVELOPE)
+    if hidden:
+        job.wait_paused("offset 2 is over an hour ahead")
+        job.resume_with(source | {"kafka_sequences": topic.records[0][3]})
+    topic.check(job)
+    assert c.sql(f"SELECT kafka_time FROM d.{name}")["data"] == [[topic.records[0][3]]]
 
 
 def test_remedy_for_a_job_without_a_sequence_column(cluster, kafka):

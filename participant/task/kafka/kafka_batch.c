@@ -25,6 +25,7 @@ enum {
     QUIET_MS = 1000,     /* without a backlog, after which a task returns its memory */
     EXTENDED_MS = 60000, /* the longest extended batch */
     EXTENDED_IDLE_MS = 10000, /* without a message, after which it ends */
+    SEARCH_MS = 5000,         /* for the timestamps before a cursor, once the batch has messages */
     MEMORY_POLL_MS = 10,
     PRODUCER_BATCH_BYTES = 1024 * 1024, /* the default of Kafka's message.max.bytes */
     BACKLOG_MESSAGES =
@@ -448,6 +449,57 @@ static void take_message(struct batch *b, struct partition_state *p,
     b->header = slice_of(&b->frame, sizeof b->frame);
 }
 
+static bool all_have_responded(const struct batch *b)
+{
+    return b->merge != NULL ? kafka_merge_has_begun(b->merge)
+                            : b->responded == b->fetch.active_count;
+}
+
+/* Connecting, or passing a long aborted transaction, can take longer than the interval. Since the next
+ * task would have to start over, a partition that has not responded gets more time. */
+static bool time_is_up(const struct batch *b)
+{
+    const uint64_t elapsed = now_ms() - b->began_ms;
+    const bool is_due =
+        elapsed >= b->task->order.limits.batch_seconds * 1000 ||
+        (elapsed >= TURN_MS && (b->messages == 0 || atomic_load(&b->task->others_wait)));
+
+    if (b->is_extended && elapsed < EXTENDED_MS && now_ms() - b->message_ms < EXTENDED_IDLE_MS)
+        return false;
+    return is_due && (all_have_responded(b) || elapsed >= RESPONSE_MS ||
+                      (b->responded > 0 && b->fetch.outage.text[0] != '\0'));
+}
+
+/* Raises *sequence to the highest timestamp before the first message that the job reads from a partition. The
+ * table may have rows with that value, from an earlier job or a backup.
+ *
+ * A slow broker must not make the load time out, so once the batch has messages, the search may fail with
+ * TG_TIMEOUT. It has no deadline in a later batch that begins with this message. */
+static int include_earlier_messages(struct batch *b, const struct partition_state *p,
+                                    const rd_kafka_message_t *message, int64_t *sequence,
+                                    struct tg_errmsg *msg)
+{
+    struct kafka_time_search search = {.partition = message->partition,
+                                       .end = p->range->to,
+                                       .highest_ms = *sequence,
+                                       .limit_ms = kafka_ordering_limit(),
+                                       .deadline_ms =
+                                           b->messages > 0 ? now_ms() + SEARCH_MS : UINT64_MAX};
+    const int err = kafka_probe_highest_time(b->fetch.client, b->task, &search, msg);
+    const bool has_hidden_messages = search.end + 1 < p->range->to;
+
+    *sequence = search.highest_ms;
+    if (err != 0 || !has_hidden_messages || p->floor.sequence != 0)
+        return err;
+    return tg_fail(msg, TG_CONFLICT,
+                   "the highest timestamp before offset %" PRId64
+                   " of partition %d is unknown, because "
+                   "offset %" PRId64 " is over an hour ahead; with ALTER ROUTINE LOAD, give the "
+                   "partition and offset again, and set kafka_sequences to the table's highest "
+                   "sequence value, or to 1 for an empty table; then resume",
+                   p->range->to, message->partition, search.end);
+}
+
 /* Takes a message and gives it its sequence value; see job_cursor. A time in the future would stay with all
  * later messages of the partition, and make their rows ignore newer changes from other partitions. So the
  * job pauses at such a message, after a batch with the earlier ones. */
@@ -468,9 +520,17 @@ static int take_in_sequence(struct batch *b, struct partition_state *p,
         b->is_full = true;
         return 0;
     }
-    p->range->sequence = MAX(p->range->sequence, MAX(time_ms, least));
-    take_message(b, p, message);
-    return 0;
+    const bool follows_unread = p->range->sequence == 0 && p->range->to > 0;
+    int64_t sequence = MAX(p->range->sequence, MAX(time_ms, least));
+    const int err = follows_unread ? include_earlier_messages(b, p, message, &sequence, msg) : 0;
+
+    if (err == 0) {
+        p->range->sequence = sequence;
+        take_message(b, p, message);
+    }
+    const bool is_postponed = err == TG_TIMEOUT && b->messages > 0;
+    b->is_full |= is_postponed || (follows_unread && b->messages > 1 && time_is_up(b));
+    return is_postponed ? 0 : err;
 }
 
 /* Transaction markers and aborted messages may lie between the last message and the end. */
@@ -515,27 +575,6 @@ static int take(struct batch *b, const rd_kafka_message_t *message, struct tg_er
     return b->tombstone.err != 0 ? tg_fail(msg, TG_NOMEM, "out of memory") : err;
 }
 
-static bool all_have_responded(const struct batch *b)
-{
-    return b->merge != NULL ? kafka_merge_has_begun(b->merge)
-                            : b->responded == b->fetch.active_count;
-}
-
-/* Connecting, or passing a long aborted transaction, can take longer than the interval. Since the next
- * task would have to start over, a partition that has not responded gets more time. */
-static bool time_is_up(const struct batch *b)
-{
-    const uint64_t elapsed = now_ms() - b->began_ms;
-    const bool is_due =
-        elapsed >= b->task->order.limits.batch_seconds * 1000 ||
-        (elapsed >= TURN_MS && (b->messages == 0 || atomic_load(&b->task->others_wait)));
-
-    if (b->is_extended && elapsed < EXTENDED_MS && now_ms() - b->message_ms < EXTENDED_IDLE_MS)
-        return false;
-    return is_due && (all_have_responded(b) || elapsed >= RESPONSE_MS ||
-                      (b->responded > 0 && b->fetch.outage.text[0] != '\0'));
-}
-
 /* librdkafka's queue fills only while there is a backlog, so idle jobs are not charged for it. Returns
  * false if the batch must end, because a new backlog does not fit. A merge stays charged. */
 static bool follow_backlog(struct batch *b)
@@ -572,10 +611,10 @@ static int prepare_schemas(struct batch *b, struct tg_errmsg *msg)
 {
     struct schema_registry *registry = b->fetch.client->registry;
     const uint64_t lookups = registry->lookups;
-    int err = b->source.keeps_keys_raw ? 0 : schema_registry_prepare(registry, b->key, msg);
+    int err = b->source.keeps_keys_raw ? 0 : schema_registry_prepare(registry, b->key, true, msg);
 
     if (err == 0)
-        err = schema_registry_prepare(registry, b->text, msg);
+        err = schema_registry_prepare(registry, b->text, b->frame.is_tombstone, msg);
     if (registry->lookups > lookups && b->messages > 1)
         b->is_full |= registry->schemas.bytes >= SCHEMA_REGISTRY_CACHE_BYTES || time_is_up(b);
     return err;

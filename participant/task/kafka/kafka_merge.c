@@ -37,12 +37,16 @@ struct kafka_merge {
     bool has_begun;
 };
 
+int64_t kafka_ordering_limit(void)
+{
+    return (int64_t)(clock_wall_us(clock_system()) / 1000) + KAFKA_AHEAD_MS_MAX;
+}
+
 int64_t kafka_ordering_time(const rd_kafka_message_t *message)
 {
     const int64_t time_ms = rd_kafka_message_timestamp(message, NULL);
-    const int64_t now_ms = (int64_t)(clock_wall_us(clock_system()) / 1000);
 
-    return time_ms > 0 && time_ms <= now_ms + KAFKA_AHEAD_MS_MAX ? time_ms : 0;
+    return time_ms > 0 && time_ms <= kafka_ordering_limit() ? time_ms : 0;
 }
 
 struct kafka_merge *kafka_merge_open(struct kafka_client *client, const struct task *task)

@@ -10,8 +10,9 @@
 /* As the default of Kafka's message.timestamp.after.max.ms. */
 enum { KAFKA_AHEAD_MS_MAX = 3600 * 1000 };
 
-/* The message's timestamp in Unix milliseconds, or 0 if that cannot order it: if it has none, or is more
- * than KAFKA_AHEAD_MS_MAX ahead of this node's clock. */
+/* The highest timestamp that can order a message now: KAFKA_AHEAD_MS_MAX ahead of this node's clock. */
+int64_t kafka_ordering_limit(void);
+/* The message's timestamp in Unix milliseconds, or 0 if it has none or exceeds that limit. */
 int64_t kafka_ordering_time(const rd_kafka_message_t *message);
 
 struct kafka_merge;

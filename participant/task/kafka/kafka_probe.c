@@ -18,7 +18,12 @@ struct probe {
     struct kafka_client *client;
     struct job_batch *batch; /* gets the ranges; NULL to check only the number of partitions */
     int request_ms;
+    /* Only in a search by time: the question and the answer of look_up_once(). */
+    int32_t partition;
+    int64_t time_ms, offset;
 };
+
+typedef int probe_attempt(struct probe *p, const struct task *task, struct tg_errmsg *msg);
 
 static int fail_request(struct probe *p, rd_kafka_resp_err_t error, struct tg_errmsg *msg)
 {
@@ -168,15 +173,16 @@ static int probe_once(struct probe *p, const struct task *task, struct tg_errmsg
     return find_ranges(p, &task->order, batch->ranges, count, msg);
 }
 
-static int run_probe(struct kafka_client *client, const struct task *task, struct job_batch *batch,
-                     struct tg_errmsg *msg)
+/* Repeats the attempt for a few seconds, while another one may succeed. */
+static int repeat(struct probe *p, probe_attempt *attempt, const struct task *task,
+                  struct tg_errmsg *msg)
 {
     const uint64_t began = clock_monotonic_ms(clock_system());
-    struct probe p = {.client = client, .batch = batch, .request_ms = REQUEST_MS};
+    struct kafka_client *client = p->client;
     struct tg_errmsg cause = {0};
     int err;
 
-    while ((err = probe_once(&p, task, msg)) == TG_UNREACHABLE || err == TG_NOT_FOUND) {
+    while ((err = attempt(p, task, msg)) == TG_UNREACHABLE || err == TG_NOT_FOUND) {
         const int status = kafka_client_poll(client, &cause);
         const bool rejected = status != 0 && status != TG_UNREACHABLE;
 
@@ -194,6 +200,14 @@ static int run_probe(struct kafka_client *client, const struct task *task, struc
     return err;
 }
 
+static int run_probe(struct kafka_client *client, const struct task *task, struct job_batch *batch,
+                     struct tg_errmsg *msg)
+{
+    struct probe p = {.client = client, .batch = batch, .request_ms = REQUEST_MS};
+
+    return repeat(&p, probe_once, task, msg);
+}
+
 int kafka_probe(struct kafka_client *client, struct task *task, struct tg_errmsg *msg)
 {
     return run_probe(client, task, &task->reply.batch, msg);
@@ -208,5 +222,59 @@ int kafka_probe_ends(struct kafka_client *client, const struct task *task,
     for (uint32_t i = 0; err == 0 && ends != NULL && i < found.range_count; i++)
         ends[i] = found.ranges[i].to;
     free(found.ranges);
+    return err;
+}
+
+/* ---- The highest timestamp before an offset ---- */
+
+/* Sets p->offset to the first one whose timestamp is at least p->time_ms, or to INT64_MAX if there is none. */
+static int look_up_once(struct probe *p, const struct task *task, struct tg_errmsg *msg)
+{
+    if (atomic_load(&task->stop))
+        return tg_fail(msg, TG_CANCELED, "the task was stopped");
+    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
+    rd_kafka_topic_partition_t *entry = rd_kafka_topic_partition_list_add(
+        list, rd_kafka_topic_name(p->client->topic), p->partition);
+
+    entry->offset = p->time_ms;
+    const int err = list_offsets(p, list, msg);
+    p->offset = entry->offset >= 0 ? entry->offset : INT64_MAX;
+    rd_kafka_topic_partition_list_destroy(list);
+    return err;
+}
+
+static int look_up(struct probe *p, const struct task *task, int64_t time_ms, uint64_t deadline_ms,
+                   struct tg_errmsg *msg)
+{
+    if (clock_monotonic_ms(clock_system()) >= deadline_ms)
+        return TG_TIMEOUT;
+    p->time_ms = time_ms;
+    return repeat(p, look_up_once, task, msg);
+}
+
+/* Kafka finds the first offset whose timestamp is at least T. That offset is below `end` exactly if the highest
+ * timestamp before `end` is at least T, so the search bisects T. A message above the limit is such an offset for
+ * every T, and so hides the messages after it. */
+int kafka_probe_highest_time(struct kafka_client *client, const struct task *task,
+                             struct kafka_time_search *search, struct tg_errmsg *msg)
+{
+    struct probe p = {.client = client, .request_ms = REQUEST_MS, .partition = search->partition};
+    int64_t too_high_ms = search->limit_ms + 1;
+    int err = look_up(&p, task, search->highest_ms + 1, search->deadline_ms, msg);
+
+    if (err != 0 || p.offset >= search->end)
+        return err;
+    err = look_up(&p, task, too_high_ms, search->deadline_ms, msg);
+    if (err == 0 && p.offset < search->end)
+        search->end = p.offset;
+    while (err == 0 && too_high_ms - search->highest_ms > 1) {
+        const int64_t middle_ms = search->highest_ms + (too_high_ms - search->highest_ms) / 2;
+
+        err = look_up(&p, task, middle_ms, search->deadline_ms, msg);
+        if (err == 0 && p.offset < search->end)
+            search->highest_ms = middle_ms;
+        else
+            too_high_ms = middle_ms;
+    }
     return err;
 }

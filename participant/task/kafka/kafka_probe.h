@@ -12,6 +12,21 @@ int kafka_probe(struct kafka_client *client, struct task *task, struct tg_errmsg
  * otherwise like a probe. Unless `ends` is NULL, sets the end offset of each partition in it. */
 int kafka_probe_ends(struct kafka_client *client, const struct task *task,
                      int64_t ends[JOB_CURSORS_MAX], struct tg_errmsg *msg);
+
+/* A search for the highest timestamp that a partition has before an offset. Times are Unix milliseconds. */
+struct kafka_time_search {
+    int32_t partition;
+    int64_t end; /* the offset; lowered to the first message with a timestamp above `limit_ms` */
+    int64_t
+        highest_ms; /* begins as a positive time, and rises if a message before `end` has a higher one */
+    int64_t limit_ms;     /* the highest timestamp that counts */
+    uint64_t deadline_ms; /* monotonic; no request begins after it */
+};
+
+/* Runs the search, over the messages that Kafka still has. That takes one request if `highest_ms` stays,
+ * and otherwise up to 44. Fails with TG_TIMEOUT at the deadline, and otherwise like a probe. */
+int kafka_probe_highest_time(struct kafka_client *client, const struct task *task,
+                             struct kafka_time_search *search, struct tg_errmsg *msg);
 /* The order's cursor of a partition, or its start if it has none. */
 const struct job_cursor *kafka_cursor_of(const struct msg_task *order, int32_t partition);
 

@@ -3,6 +3,10 @@
  * schema, or the schema is one that we cannot use, the message is bad. After any other response the message
  * may be good, so the batch fails and the message stays in Kafka.
  *
+ * An id is unique only within a context of the registry. Like Confluent's deserializers, a lookup therefore names
+ * the subject TOPIC-key or TOPIC-value, by which the registry finds the context. A registry without contexts
+ * ignores the subject.
+ *
  * The requests and error codes are those of the API reference of Confluent's Schema Registry. */
 #include "participant/task/kafka/schema_registry.h"
 
@@ -146,10 +150,23 @@ static void begin_url(const struct lookup *l, struct buf *url)
     buf_printf(url, "%s%s", base, base[strlen(base) - 1] == '/' ? "" : "/");
 }
 
-static int add_reference(struct lookup *l, const struct json_value *reference);
+/* The prefix that names a subject's context, such as ":.staging:", or `otherwise` if it has none. */
+static struct slice context_of(struct slice subject, struct slice otherwise)
+{
+    const bool is_qualified =
+        subject.len > 2 && subject.len <= SUBJECT_BYTES_MAX && memcmp(subject.data, ":.", 2) == 0;
+    const uint8_t *colon = is_qualified ? memchr(subject.data + 2, ':', subject.len - 2) : NULL;
 
-/* Takes over `url`, and adds the schema there after its references. */
-static int add_schema(struct lookup *l, struct buf url, const char *missing_codes)
+    return colon != NULL ? slice_of(subject.data, (size_t)(colon + 1 - subject.data)) : otherwise;
+}
+
+static int add_reference(struct lookup *l, const struct json_value *reference,
+                         struct slice context);
+
+/* Takes over `url`, and adds the schema there after its references. The schema is in `context`, unless the
+ * response names another. */
+static int add_schema(struct lookup *l, struct buf url, struct slice context,
+                      const char *missing_codes)
 {
     const struct buf *body = &l->registry->transfer.body;
     struct json_doc **doc = &l->responses[l->count];
@@ -173,16 +190,18 @@ static int add_schema(struct lookup *l, struct buf url, const char *missing_code
                        slice_equal_str(type, "PROTOBUF") ? "Protobuf"
                        : slice_equal_str(type, "JSON")   ? "a JSON Schema"
                                                          : "of another type");
+    context = context_of(json_value_text(json_value_get(response, "subject")), context);
     json_iter_init(&references, json_value_get(response, "references"));
     while (err == 0 && json_iter_element(&references, &reference))
-        err = add_reference(l, reference);
+        err = add_reference(l, reference, context);
     l->texts[l->text_count++] = text;
     return err;
 }
 
 /* Each version of a subject is fetched once, which also ends a cycle. The compiler then finds a type
- * that is not defined. A version that was deleted softly still belongs to the schemas that refer to it. */
-static int add_reference(struct lookup *l, const struct json_value *reference)
+ * that is not defined. A version that was deleted softly still belongs to the schemas that refer to it.
+ * A subject that names no context is in `context`, which is that of the schema with the reference. */
+static int add_reference(struct lookup *l, const struct json_value *reference, struct slice context)
 {
     const struct slice subject = json_value_text(json_value_get(reference, "subject"));
     const struct slice version = json_value_text(json_value_get(reference, "version"));
@@ -197,7 +216,9 @@ static int add_reference(struct lookup *l, const struct json_value *reference)
         return tg_fail(l->msg, TG_UNSUPPORTED, "a reference lacks a subject or a fixed version");
     begin_url(l, &url);
     buf_append_str(&url, "subjects/");
-    percent_encode(subject, "", &url);
+    if (context_of(subject, slice_str("")).len == 0)
+        percent_encode(context, ":", &url);
+    percent_encode(subject, ":", &url);
     buf_printf(&url, "/versions/%d?deleted=true", (int)number);
     bool is_known = false;
     for (uint32_t i = 0; i < l->count; i++)
@@ -208,7 +229,8 @@ static int add_reference(struct lookup *l, const struct json_value *reference)
                         : tg_fail(l->msg, TG_UNSUPPORTED, "it has more than %d references",
                                   REFERENCES_MAX);
     }
-    const int err = add_schema(l, url, NO_SUCH_SUBJECT " " NO_SUCH_SCHEMA);
+    const int err =
+        add_schema(l, url, context_of(subject, context), NO_SUCH_SUBJECT " " NO_SUCH_SCHEMA);
 
     return err != TG_NOT_FOUND
                ? err
@@ -217,19 +239,36 @@ static int add_reference(struct lookup *l, const struct json_value *reference)
                          (int)number);
 }
 
-static int look_up(struct schema_registry *registry, int32_t id, struct avro_schema **schema,
-                   struct tg_errmsg *msg)
+/* Adds the schema of an id. A producer may name its subjects otherwise, such as after its records. Confluent's
+ * registry then finds no schema for our subject if the URL has a context, so the id is also tried alone. */
+static int add_id(struct lookup *l, int32_t id, bool is_key)
+{
+    struct buf with_subject = BUF_INIT, alone = BUF_INIT;
+
+    begin_url(l, &with_subject);
+    buf_printf(&with_subject, "schemas/ids/%d?subject=", id);
+    percent_encode(slice_str(l->registry->topic), "", &with_subject);
+    buf_append_str(&with_subject, is_key ? "-key" : "-value");
+    const int err = add_schema(l, with_subject, slice_str(""), NO_SUCH_SUBJECT " " NO_SUCH_SCHEMA);
+    if (err != TG_NOT_FOUND)
+        return err;
+    TG_CHECK(l->count == 1 && l->responses[0] == NULL);
+    buf_close(&l->urls[--l->count]);
+    begin_url(l, &alone);
+    buf_printf(&alone, "schemas/ids/%d", id);
+    return add_schema(l, alone, slice_str(""), NO_SUCH_SCHEMA);
+}
+
+static int look_up(struct schema_registry *registry, int32_t id, bool is_key,
+                   struct avro_schema **schema, struct tg_errmsg *msg)
 {
     struct lookup *l = tg_must_malloc(sizeof *l);
-    struct buf url = BUF_INIT;
 
     *l = (struct lookup){.registry = registry,
                          .deadline_ms = now_ms() + LOOKUP_MS,
                          .bytes_left = RESPONSES_BYTES_MAX,
                          .msg = msg};
-    begin_url(l, &url);
-    buf_printf(&url, "schemas/ids/%d", id);
-    int err = add_schema(l, url, NO_SUCH_SCHEMA);
+    int err = add_id(l, id, is_key);
     buf_close(&registry->transfer.body); /* it is not charged between batches */
     if (err == 0) {
         err = avro_schema_compile(l->texts, l->text_count, registry->options.form, schema, msg);
@@ -251,15 +290,15 @@ static bool charge(struct schema_registry *registry)
                                 &registry->charged, registry->schemas.bytes);
 }
 
-static bool is_unknown(const struct schema_registry *registry, int32_t id)
+static bool is_unknown(const struct schema_registry *registry, int32_t id, bool is_key)
 {
     for (uint32_t i = 0; i < registry->unknown_count; i++)
-        if (registry->unknown[i] == id)
+        if (registry->unknown[i].id == id && registry->unknown[i].is_key == is_key)
             return true;
     return false;
 }
 
-static int fetch(struct schema_registry *registry, int32_t id, struct tg_errmsg *msg)
+static int fetch(struct schema_registry *registry, int32_t id, bool is_key, struct tg_errmsg *msg)
 {
     struct avro_schema *schema = NULL;
     struct tg_errmsg reason = {0};
@@ -269,32 +308,34 @@ static int fetch(struct schema_registry *registry, int32_t id, struct tg_errmsg 
         nanosleep(&(struct timespec){.tv_nsec = (long)(registry->next_lookup_ms - now) * 1000000L},
                   NULL);
     registry->lookups++;
-    const int err = look_up(registry, id, &schema, &reason);
+    const int err = look_up(registry, id, is_key, &schema, &reason);
     if (err != 0)
         registry->next_lookup_ms = now_ms() + FAILURE_PAUSE_MS;
     if (err == TG_NOT_FOUND) {
-        if (registry->unknown_count < SCHEMA_REGISTRY_UNKNOWN_MAX)
-            registry->unknown[registry->unknown_count++] = id;
+        if (registry->unknown_count < SCHEMA_REGISTRY_UNKNOWN_MAX) {
+            registry->unknown[registry->unknown_count].id = id;
+            registry->unknown[registry->unknown_count++].is_key = is_key;
+        }
         return 0;
     }
     if (err != 0 && err != TG_UNSUPPORTED)
         return tg_fail_with(msg, err, &reason);
     registry->has_unusable |= schema == NULL;
-    avro_schemas_add(&registry->schemas, id, schema, reason.text);
+    avro_schemas_add(&registry->schemas, id, is_key, schema, reason.text);
     return charge(registry) ? 0
                             : memory_budget_fail(registry->options.memory,
                                                  registry->schemas.bytes - registry->charged, msg);
 }
 
-int schema_registry_prepare(struct schema_registry *registry, struct slice message,
+int schema_registry_prepare(struct schema_registry *registry, struct slice message, bool is_key,
                             struct tg_errmsg *msg)
 {
     int32_t id = 0;
 
-    if (!avro_message_id(message, &id) || avro_schemas_has(&registry->schemas, id) ||
-        is_unknown(registry, id))
+    if (!avro_message_id(message, &id) || avro_schemas_has(&registry->schemas, id, is_key) ||
+        is_unknown(registry, id, is_key))
         return 0;
-    const int err = fetch(registry, id, msg);
+    const int err = fetch(registry, id, is_key, msg);
 
     return err == 0 ? 0
                     : tg_wrap(msg, err, "could not get schema %d from the registry %.128s", id,
@@ -326,6 +367,7 @@ struct schema_registry *schema_registry_open(const struct properties *source,
     const char *ca_pem = properties_get(source, REGISTRY_CA);
 
     registry->url = tg_must_strdup(properties_get(source, REGISTRY_URL));
+    registry->topic = tg_must_strdup(properties_get(source, "kafka_topic"));
     registry->ca_pem = ca_pem != NULL ? tg_must_strdup(ca_pem) : NULL;
     registry->options = *options;
     http->hosts = options->hosts;
@@ -348,6 +390,7 @@ void schema_registry_close(struct schema_registry *registry)
     transfer_close(&registry->transfer);
     buf_close(&registry->authorization);
     free(registry->url);
+    free(registry->topic);
     free(registry->ca_pem);
     free(registry);
 }

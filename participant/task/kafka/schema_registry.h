@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fetches Avro schemas by id from a Confluent schema registry, and keeps them between the batches of one
- * job. Nothing is shared between jobs, whose registries and logins may differ. One thread at a time. */
+/* Fetches Avro schemas by id and subject from a Confluent schema registry, and keeps them between the batches
+ * of one job. Nothing is shared between jobs, whose registries and logins may differ. One thread at a time. */
 #ifndef TG_PARTICIPANT_TASK_KAFKA_SCHEMA_REGISTRY_H
 #define TG_PARTICIPANT_TASK_KAFKA_SCHEMA_REGISTRY_H
 
@@ -27,12 +27,15 @@ struct schema_registry {
 
     /* Private. */
     struct schema_registry_options options;
-    char *url, *ca_pem;
+    char *url, *ca_pem, *topic;
     struct buf authorization;
     struct transfer transfer;
     size_t charged;
     bool has_unusable;
-    int32_t unknown[SCHEMA_REGISTRY_UNKNOWN_MAX];
+    struct {
+        int32_t id;
+        bool is_key;
+    } unknown[SCHEMA_REGISTRY_UNKNOWN_MAX];
     uint32_t unknown_count;
     uint64_t next_lookup_ms;
 };
@@ -51,7 +54,7 @@ void schema_registry_begin(struct schema_registry *registry, const atomic_bool *
  *
  * Errors: TG_UNREACHABLE if the registry is down, or something else responds; TG_DENIED, TG_REFUSED and
  * TG_INVALID for a login, a host or a certificate; TG_CANCELED; TG_NOMEM. */
-int schema_registry_prepare(struct schema_registry *registry, struct slice message,
+int schema_registry_prepare(struct schema_registry *registry, struct slice message, bool is_key,
                             struct tg_errmsg *msg);
 /* A producer registers a schema before it uses the id. So the answer that an id is unknown holds for the
  * messages that had been received by then, and for no others. Call this after receiving more. */
