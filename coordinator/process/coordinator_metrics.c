@@ -3,6 +3,7 @@
 #include "common/base/metrics.h"
 #include "coordinator/leader/status/erasure_status.h"
 #include "coordinator/leader/status/limit_usage.h"
+#include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/state/label_verdict.h"
 #include "coordinator/machine/state/rebucket.h"
 #include "coordinator/machine/state/replication.h"
@@ -254,6 +255,8 @@ static uint64_t count_overdue_erasures(const struct consensus *consensus)
         return 0;
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
         count += erasure_is_overdue(state, table, consensus->ops->elapsed_ms(consensus));
+    for (uint32_t i = 0; i < state->jobs.count; i++)
+        count += export_unerased_table(&state->jobs.list[i]) != NULL;
     return count;
 }
 

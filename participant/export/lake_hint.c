@@ -155,3 +155,31 @@ int lake_withdraw(const struct lake_round *round, bool has_successor, struct tg_
     msg->text[0] = '\0'; /* of an absent entry or a damaged state */
     return 0;
 }
+
+/* Ignores the empty objects with which some programs mark a folder on S3. */
+static int note_any_file(void *data, const char *name)
+{
+    *(bool *)data |= name[strlen(name) - 1] != '/';
+    return 0;
+}
+
+int lake_find_remaining_files(const struct lake_round *round, struct tg_errmsg *unerased,
+                              struct tg_errmsg *msg)
+{
+    struct object_store *store = NULL;
+    bool has_files = false;
+    int err = object_store_open(&round->store, &store, msg);
+
+    if (err == 0)
+        err = object_store_list(store, "data/", note_any_file, &has_files, msg);
+    if (err == 0 && !has_files) /* manifests and states have the bounds of columns */
+        err = object_store_list(store, "metadata/", note_any_file, &has_files, msg);
+    if (err == 0 && has_files)
+        tg_fail(unerased, TG_BUSY,
+                "the purged table %s had an erasure deadline, but its rows are still in \"%s\"; "
+                "delete that folder, and then run %s EXPORT",
+                round->table, object_store_url(store),
+                round->catalog.database_location != NULL ? "RESUME" : "STOP");
+    object_store_close(store);
+    return err;
+}

@@ -24,4 +24,9 @@ int lake_alias_update(const struct object_store_options *location, uint64_t numb
  * table's last name is left for the job of the table that has this name now. */
 int lake_withdraw(const struct lake_round *round, bool has_successor, struct tg_errmsg *msg);
 
+/* Fills `unerased` with a request to delete the location of the round's purged table, unless the
+ * location has no files left. */
+int lake_find_remaining_files(const struct lake_round *round, struct tg_errmsg *unerased,
+                              struct tg_errmsg *msg);
+
 #endif

@@ -516,8 +516,9 @@ struct sweep {
     struct slice live;
     uint16_t *listed; /* see struct lake_location */
     bool may_delete;
-    bool has_data;   /* any file in that folder */
-    bool has_marker; /* LAKE_KEPT_MARKER */
+    bool has_data;      /* any file in that folder */
+    bool has_marker;    /* LAKE_KEPT_MARKER */
+    char *foreign_file; /* see struct lake_location */
     struct buf garbage;
     uint64_t found; /* garbage files in the last listing, of which `garbage` has the first batch */
 };
@@ -536,6 +537,20 @@ static void set_listed(struct sweep *s, const char *name, bool is_intact)
             (uint16_t)(is_intact ? s->listed[at] | 1 << kind : s->listed[at] & ~(1 << kind));
 }
 
+/* Whether another program has written the file, and may have stored values of rows in it. Among the
+ * metadata, only manifests have values, as bounds. A name that ends with a slash marks a folder on S3. */
+static bool may_have_foreign_values(const char *name)
+{
+    const char *extension = strrchr(name, '.');
+    const bool is_data = strncmp(name, "data/", strlen("data/")) == 0 &&
+                         name[strlen(name) - 1] != '/' && strcmp(name, LAKE_KEPT_MARKER) != 0;
+    const bool is_manifest = extension != NULL && strcmp(extension, ".avro") == 0;
+    struct iceberg_object object;
+    enum iceberg_kind kind;
+
+    return (is_data || is_manifest) && !iceberg_object_parse(name, &object, &kind);
+}
+
 static int note_garbage(void *data, const char *name)
 {
     struct sweep *s = data;
@@ -543,6 +558,8 @@ static int note_garbage(void *data, const char *name)
     set_listed(s, name, true);
     s->has_data |= strncmp(name, "data/", strlen("data/")) == 0;
     s->has_marker |= strcmp(name, LAKE_KEPT_MARKER) == 0;
+    if (s->foreign_file[0] == '\0' && may_have_foreign_values(name))
+        snprintf(s->foreign_file, ICEBERG_NAME_BYTES, "%s", name);
     if (!s->may_delete || !iceberg_is_garbage(s->state, s->live, name))
         return 0;
     TG_CHECK(iceberg_metadata_number(name) < s->state->self.number); /* the newest commit stays */
@@ -589,11 +606,13 @@ static int sweep(struct lake_location *l, bool may_delete, struct tg_errmsg *msg
     struct sweep s = {.state = &l->state,
                       .live = buf_slice(&l->needed),
                       .listed = (void *)buf_extend(&l->listed, bytes),
-                      .may_delete = may_delete};
+                      .may_delete = may_delete,
+                      .foreign_file = l->foreign_file};
 
     if (s.listed == NULL)
         return no_memory(msg);
     memset(s.listed, 0, bytes);
+    l->foreign_file[0] = '\0';
     int err = sweep_folder(l, &s, "data/", msg);
     if (err == 0)
         err = sweep_folder(l, &s, "metadata/", msg);

@@ -57,7 +57,19 @@ static int find_traces(struct lake_location *l, struct traces *t, struct tg_errm
                        ", which was written earlier; mount the same folder on all participants, or "
                        "if its files were deleted, stop the export and create it again",
                        object_store_url(l->store), t->known);
-    return t->hint > t->last ? object_store_delete(l->store, LAKE_HINT, msg) : 0;
+    return 0;
+}
+
+int lake_recover_check_mounted(const struct lake_round *round, struct tg_errmsg *msg)
+{
+    struct lake_location location = {0};
+    struct traces traces = {.known = round->number};
+    int err = object_store_open(&round->store, &location.store, msg);
+
+    if (err == 0 && object_store_is_folder(location.store))
+        err = find_traces(&location, &traces, msg);
+    lake_location_close(&location);
+    return err;
 }
 
 /* ---- Lost metadata ---- */
@@ -190,6 +202,8 @@ int lake_recover_load(struct lake_location *l, const struct lake_round *round,
     if (err == 0 && !seems_empty)
         return check_descent(l, round, msg);
     if ((err != TG_CORRUPT && !seems_empty) || (err = find_traces(l, &t, msg)) != 0)
+        return err;
+    if (t.hint > t.last && (err = object_store_delete(l->store, LAKE_HINT, msg)) != 0)
         return err;
     err = lake_location_load(l, t.last, msg);
     /* The state may be the only trace of the commit after the last known one. */

@@ -12,4 +12,8 @@
 int lake_recover_load(struct lake_location *location, const struct lake_round *round,
                       struct tg_errmsg *msg);
 
+/* TG_NOT_FOUND if the round's location is a folder without a trace of the job's last commit, as when
+ * the folder is not mounted. */
+int lake_recover_check_mounted(const struct lake_round *round, struct tg_errmsg *msg);
+
 #endif

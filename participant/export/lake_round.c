@@ -379,7 +379,8 @@ static bool record_erasure(struct exporter *r)
 }
 
 /* Raises the result's erased version after the last commit. Garbage must have been deleted first,
- * so this sweeps if the deadline is near. */
+ * so this sweeps if the deadline is near. The export neither reads nor deletes the files of other
+ * programs, so the version stays while the location has any. */
 static int confirm_erasure(struct exporter *r)
 {
     struct lake_location *location = &r->location;
@@ -390,9 +391,17 @@ static int confirm_erasure(struct exporter *r)
         return 0;
     if (location->owes_sweep && r->result->erased < MIN(erased, r->round->erase_until))
         err = lake_location_tidy(location, true, r->msg);
-    if (err == 0 && !location->owes_sweep)
+    if (err != 0 || location->owes_sweep)
+        return err;
+    if (location->foreign_file[0] == '\0') {
         r->result->erased = erased;
-    return err;
+        return 0;
+    }
+    tg_fail(&r->result->unerased, TG_BUSY,
+            "table %s has an erasure deadline, but the export cannot erase the files of other "
+            "programs, such as \"%s\" in \"%s\"; delete those files, and run RESUME EXPORT",
+            r->round->table, location->foreign_file, object_store_url(location->store));
+    return lake_location_request_sweep(location, r->msg); /* so that every round reports them */
 }
 
 /* ---- Tags ---- */

@@ -4,6 +4,7 @@
 import contextlib
 import itertools
 import re
+import shutil
 import subprocess
 import time
 from pathlib import Path
@@ -82,6 +83,10 @@ def in_replicas(c, value=SECRET):
 def causes(c):
     problems = {p["name"]: p for p in c.status("/api/status")["problems"]}
     return {t["table"]: t["detail"] for t in problems.get("erasure_overdue", {}).get("tables", [])}
+
+
+def has_problem(c, name):
+    return any(problem["name"] == name for problem in c.status("/api/status")["problems"])
 
 
 def wait_cause(c, **expected):
@@ -325,3 +330,36 @@ def test_hidden_rows_are_reported(cluster):
     wait_cause(c, parts="export e keeps dropped partitions")
     tide.wait_until("the replicas are erased", lambda: not in_replicas(c))
     assert in_lake(c)
+
+
+@pytest.mark.parametrize("exported, dropped", [("t", "TABLE d.t"), ("DATABASE", "DATABASE d")])
+def test_files_of_a_purged_table_are_reported(cluster, exported, dropped):
+    c = start(cluster)
+    export(c, exported)
+    c.sql(f"DROP {dropped} FORCE")
+    tide.wait_until("it is withdrawn", lambda: "metadata/version-hint.text" not in objects(c))
+    c.sql("PURGE CATALOG RECYCLE BIN")
+    tide.wait_until("a task has found the files", lambda: has_problem(c, "export_failing"))
+    wait_cause(c, t="export e has the files of the purged table")
+    assert in_lake(c) and c.leader().metric("tidegate_erasure_overdue_tables") == 1
+    if dropped == "TABLE d.t":
+        assert "delete that folder" in str(c.sql("SHOW EXPORT FOR d.e"))
+        c.sql("STOP EXPORT d.e")
+        wait_cause(c)
+
+
+@pytest.mark.long
+def test_files_of_another_program_are_reported(cluster):
+    c = start(cluster)
+    export(c)
+    top = Path(c.folder, "exports/lake/t")
+    compacted = shutil.copy(next(top.glob("data/*.parquet")), top / "data/00000-0-spark.parquet")
+    delete(c)
+    tide.wait_until("only that file has the value", lambda: len(in_lake(c)) == 1)
+    wait_cause(c, t="export e has yet to replace its files")
+    tide.wait_until("it is named", lambda: compacted.name in str(c.sql("SHOW EXPORT FOR d.e")))
+    assert causes(c)
+    compacted.unlink()
+    c.sql("RESUME EXPORT d.e")
+    wait_cause(c)
+    assert not has_problem(c, "export_failing")

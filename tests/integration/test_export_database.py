@@ -3,6 +3,7 @@
 
 import itertools
 import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -148,6 +149,22 @@ def test_the_export_of_one_table_is_withdrawn(shared):
     wait_hints(export)
     export.sql("RESUME EXPORT @")
     wait_hints(export, ".")
+
+
+@pytest.mark.long
+def test_an_unmounted_folder_is_not_withdrawn(shared):
+    export = DatabaseExport(shared, "absent", "t", "deleted").start()
+    export.wait(t=0, deleted=1)
+    export.sql("PAUSE EXPORT lake")
+    shutil.rmtree(Path(export.location, "deleted"))
+    export.sql("DROP TABLE deleted")
+    volume = Path(export.location).rename(f"{export.location}.volume")
+    export.sql("DROP TABLE t")
+    wait_until("the status has the failure", lambda: is_failing(shared))
+    assert "could not withdraw" in str(export.jobs())
+    volume.rename(export.location)
+    wait_hints(export)
+    wait_until("both tables are withdrawn", lambda: not is_failing(shared))
 
 
 @pytest.mark.long

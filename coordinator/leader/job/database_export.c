@@ -175,6 +175,10 @@ uint64_t database_export_list_names(const struct state *state, const struct job 
 
         if (table != NULL && lake->set.time_us != 0 && !lake->set.has_alias)
             in_set[count++] = table->id;
+        /* A list that went to an unmounted folder has removed nothing. An alias can be written only
+         * to a mounted one, so the list is sent again when an alias joins the set. */
+        if (lake->set.time_us != 0 && lake->set.has_alias)
+            sum += t.job->id;
     }
     qsort(in_set, count, sizeof *in_set, compare_u64);
     for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {

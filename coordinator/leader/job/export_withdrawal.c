@@ -92,8 +92,10 @@ bool export_may_end(const struct job_view *view, const struct job *job)
     }
     if (planner->round.work != EXPORT_WORK_WITHDRAW)
         return false;
+    const bool has_unerased_files = export_unerased_table(job) != NULL && planner->error[0] != '\0';
     if (slot->failures == 0)
-        return planner->round.is_done && slot->started_ms >= planner->round.late_until_ms;
+        return planner->round.is_done && !has_unerased_files &&
+               slot->started_ms >= planner->round.late_until_ms;
     return job->lake.progress.number == 0 ||
            (catalog_stored_database(&view->state->catalog, job->db) == NULL &&
             view->now_ms >= planner->round.failing_since_ms + EXPORT_ORPHAN_MS);

@@ -19,6 +19,7 @@
 #include "coordinator/leader/status/erasure_status.h"
 #include "coordinator/leader/status/job_losses.h"
 #include "coordinator/leader/txn/backpressure.h"
+#include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/rebucket.h"
 
@@ -217,7 +218,8 @@ static void add_object(struct status_source *source, const struct catalog *catal
     const struct database *db = catalog_stored_database(catalog, db_of_object);
     struct status_facts *facts = &source->facts;
 
-    if (db == NULL && !object.export_fails) /* an export is withdrawn even after a purge */
+    /* An export is withdrawn even after a purge, and keeps its files. */
+    if (db == NULL && !object.export_fails && !object.is_erasure_overdue)
         return;
     if (facts->object_count == source->capacity) {
         source->capacity = MAX(16, 2 * source->capacity);
@@ -302,6 +304,18 @@ static void collect_erasures(struct status_source *source, const struct state *s
         erasure_explain(state, source->context->health, table, elapsed_ms, now_ms, &why);
         add_object(source, &state->catalog, table->db, table, NULL,
                    (struct object_facts){.is_erasure_overdue = true, .detail = why.text});
+    }
+    for (uint32_t i = 0; i < state->jobs.count; i++) {
+        const struct job *job = &state->jobs.list[i];
+        const char *purged = export_unerased_table(job);
+        struct tg_errmsg why;
+        struct object_facts object = {.is_erasure_overdue = true, .detail = why.text};
+
+        if (purged == NULL)
+            continue;
+        tg_fail(&why, TG_BUSY, "export %s has the files of the purged table", job->name);
+        (void)snprintf(object.table, sizeof object.table, "%s", purged);
+        add_object(source, &state->catalog, job->db, NULL, NULL, object);
     }
 }
 

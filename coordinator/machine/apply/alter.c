@@ -292,6 +292,9 @@ int apply_rename_table(struct state *state, const struct command_alter_schema *c
                      : name_change_of_table(table, command->new_name);
     if ((err = names_check(state, &change, 1, false, &result->msg)) != 0)
         return err;
+    if (view == NULL && !table->is_unexported &&
+        export_check_rename(state, database->id, table->name, command->new_name, &result->msg) != 0)
+        return TG_REFUSED;
     if (view != NULL) {
         views_rename(database, command->table, command->new_name);
     } else {

@@ -13,6 +13,7 @@
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/recycle_bin.h"
+#include "coordinator/machine/state/erasure.h"
 #include "coordinator/machine/state/views.h"
 
 /* Whether the step drops the table or view that has this name now. Accepts NULL. */
@@ -67,6 +68,30 @@ static void set_new_name(struct net_changes *net, const struct database *databas
         table != NULL ? name_change_of_table(table, to) : name_change_of(database->id, 0, name, to);
 }
 
+/* Whether the replaced table of a swap gets "export" = "false" from its replacement. */
+static bool becomes_unexported(const struct state *state, const struct table *replaced,
+                               const struct table *replacement)
+{
+    return replacement->is_unexported && export_check_unexported(state, replaced, NULL) == 0;
+}
+
+/* Refuses a replacement or a swap that would export either table against the user's settings. */
+static int check_exports(const struct state *state, const struct table_change *step,
+                         const struct table *replaced, const struct table *replacement,
+                         struct tg_errmsg *msg)
+{
+    if (replaced->is_unexported && export_check_unexported(state, replacement, msg) != 0)
+        return tg_wrap(msg, TG_REFUSED, "could not replace table %s, which is kept out of exports",
+                       step->table);
+    if (replaced->is_unexported) /* both tables will have that property */
+        return 0;
+    if (export_check_rename(state, replaced->db, step->other, step->table, msg) != 0)
+        return TG_REFUSED;
+    if (step->action == TABLE_REPLACE || becomes_unexported(state, replaced, replacement))
+        return 0;
+    return export_check_rename(state, replaced->db, step->table, step->other, msg);
+}
+
 static int check_step(const struct state *state, const struct table_changes *changes, uint32_t n,
                       struct net_changes *net, struct tg_errmsg *msg)
 {
@@ -96,20 +121,28 @@ static int check_step(const struct state *state, const struct table_changes *cha
     const struct table *other = other_name != NULL ? catalog_table(database, other_name) : NULL;
     if (step->other[0] == '\0')
         return tg_fail(msg, TG_INVALID, "a table must have a name");
+    if (step->action == TABLE_RENAME && other_name != NULL)
+        return tg_fail(msg, CAUSE_TABLE_EXISTS, "Table name[%s] is already used", step->other);
     if (step->action == TABLE_RENAME)
-        return other_name == NULL ? 0
-                                  : tg_fail(msg, CAUSE_TABLE_EXISTS,
-                                            "Table name[%s] is already used", step->other);
+        return table == NULL || table->is_unexported
+                   ? 0
+                   : export_check_rename(state, database->id, step->table, step->other, msg);
     if (other == NULL)
         return tg_fail(msg, CAUSE_UNKNOWN_TABLE, "Unknown table '%s'", step->other);
     if (other == table)
         return tg_fail(msg, TG_INVALID, "table %s cannot replace itself", step->table);
-    if (table->is_unexported && export_check_unexported(state, other, msg) != 0)
-        return tg_wrap(msg, TG_REFUSED, "could not replace table %s, which is kept out of exports",
-                       step->table);
+    if (check_exports(state, step, table, other, msg) != 0)
+        return TG_REFUSED;
     set_new_name(net, database, other->name, step->table);
     net->is_replace = true;
     return 0;
+}
+
+/* Gives a table that has no erasure deadline the deadline of the table whose name it takes. */
+static void inherit_deadline(struct table *table, const struct table *predecessor)
+{
+    if (table->retention.erasure.seconds == 0)
+        erasure_set_deadline(table, predecessor->retention.erasure.seconds);
 }
 
 /* Gives a replacement what belongs to the name that it takes. With the property "export", a rebuild
@@ -121,6 +154,7 @@ static void take_over(struct table *replacement, struct table *replaced)
     replacement->is_unexported = replaced->is_unexported;
     replacement->freshness = replaced->freshness;
     replaced->freshness = freshness;
+    inherit_deadline(replacement, replaced);
 }
 
 static void apply_step(struct state *state, const struct table_change *step, uint64_t time_us,
@@ -151,11 +185,13 @@ static void apply_step(struct state *state, const struct table_change *step, uin
     TG_CHECK(table != NULL && (other == NULL) == (step->action == TABLE_RENAME));
     if (other != NULL) {
         /* A swap must not expose a table that only its name has kept out of exports. */
-        const bool stays_unexported = step->action != TABLE_REPLACE && other->is_unexported &&
-                                      export_check_unexported(state, table, NULL) == 0;
+        const bool stays_unexported =
+            step->action != TABLE_REPLACE && becomes_unexported(state, table, other);
 
         take_over(other, table);
         table->is_unexported |= stays_unexported;
+        if (step->action != TABLE_REPLACE)
+            inherit_deadline(table, other);
     }
     if (step->action == TABLE_REPLACE)
         recycle_table(state, table, time_us, recycle_s);

@@ -17,6 +17,8 @@
 #include "coordinator/machine/state/txn_access.h"
 
 #define TTL_REASON "rows expire without a change that could be exported"
+/* The header of a target that export_note_purge sets. The participant reads it too. */
+#define EXPORT_UNERASED_TABLE "unerased_table"
 
 /* Users cannot write a slash in the name of a hold, so they cannot change or drop this one. */
 static void name_hold(const struct job *job, char name[NAME_BYTES])
@@ -121,6 +123,43 @@ int export_check_unexported(const struct state *state, const struct table *table
                            job->name, table->name);
     }
     return 0;
+}
+
+int export_check_rename(const struct state *state, db_id db, const char *from, const char *to,
+                        struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < state->jobs.count; i++) {
+        const struct job *job = &state->jobs.list[i];
+
+        if (job->db == db && job_excludes(job, from) && !job_excludes(job, to))
+            return tg_fail(msg, TG_REFUSED,
+                           "could not give table %s the name %s: export %s leaves the table out "
+                           "by its name, and would then export it; first add the new name to the "
+                           "export's 'exclude_tables', or remove the old name to export the table",
+                           from, to, job->name);
+    }
+    return 0;
+}
+
+void export_note_purge(struct state *state, const struct table *table)
+{
+    const struct table_retention *retention = &table->retention;
+
+    for (uint32_t i = 0; retention->erasure.seconds > 0 && i < retention->hold_count; i++) {
+        const struct job *holder = export_with_hold(state, &retention->holds[i]);
+
+        if (holder == NULL || holder->lake.progress.number == 0)
+            continue;
+        struct job *job = jobs_find(&state->jobs, holder->id);
+        properties_set(&job->targets[0].headers, EXPORT_UNERASED_TABLE, table->name);
+        job->generation++; /* an earlier withdrawal has not looked for files */
+    }
+}
+
+const char *export_unerased_table(const struct job *job)
+{
+    return job->kind == EXPORT_JOB ? properties_get(&job->targets[0].headers, EXPORT_UNERASED_TABLE)
+                                   : NULL;
 }
 
 static void add_stale(struct stale_tables *stale, const char *name, bool is_overdue)

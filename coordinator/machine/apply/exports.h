@@ -39,6 +39,15 @@ bool export_omits(const struct job *database, const struct table *table);
 /* TG_REFUSED if the table cannot get "export" = "false", because it already has a table job. */
 int export_check_unexported(const struct state *state, const struct table *table,
                             struct tg_errmsg *msg);
+/* TG_REFUSED if an export of the database has the name `from` in exclude_tables, but not `to`. The
+ * caller skips a table that will have "export" = "false" under its new name. */
+int export_check_rename(const struct state *state, db_id db, const char *from, const char *to,
+                        struct tg_errmsg *msg);
+/* Called before a table is purged. If the table has an erasure deadline, marks each export that has
+ * written its rows. Such a job does not end until the user has deleted its files, or stops it. */
+void export_note_purge(struct state *state, const struct table *table);
+/* The last name of the purged table if export_note_purge has marked the job, or NULL. */
+const char *export_unerased_table(const struct job *job);
 /* Lists the tables of `db` that are overdue at elapsed_ms, and the incomplete ones that the export does not
  * leave out. The list is sorted, and has only ANY_TABLE if they are too many. The caller closes it. */
 struct stale_tables export_list_stale(const struct database *db, const struct job *database,

@@ -14,6 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/base/time_text.h"
+#include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/names.h"
 #include "coordinator/machine/apply/restore.h"
@@ -26,6 +27,7 @@
 
 static void purge_table(struct state *state, struct table *table)
 {
+    export_note_purge(state, table);
     catalog_purge_table(&state->catalog, table);
     timeline_drop(&state->timeline, timeline_of_table(table->id));
     state->read_epoch++;
@@ -271,6 +273,9 @@ static int recover_table(struct state *state, const struct recycle_entry *entry,
         return fail_name_taken(entry, name, msg);
     const struct name_change change = name_change_of_table(entry->table, name);
     if (names_check(state, &change, 1, false, msg) != 0)
+        return TG_REFUSED;
+    if (!entry->table->is_unexported &&
+        export_check_rename(state, entry->database->id, entry->name, name, msg) != 0)
         return TG_REFUSED;
     catalog_recover_table(&state->catalog, entry->table, name);
     names_record(state, &change, 1, 0);

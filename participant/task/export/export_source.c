@@ -11,6 +11,7 @@
 #include "common/source/export_location.h"
 #include "participant/export/lake_database.h"
 #include "participant/export/lake_hint.h"
+#include "participant/export/lake_recover.h"
 #include "participant/export/lake_round.h"
 
 enum {
@@ -135,14 +136,38 @@ static int export_live(struct lake_round *round, const struct msg_task *order,
     return err;
 }
 
+/* Fails if a withdrawal may have found no hint only because the folder is not mounted. In a database
+ * export, the user may delete a table's folder; the record of that folder then shows the mount. */
+static int confirm_withdrawal(const struct lake_round *round, struct tg_errmsg *msg)
+{
+    struct object_store_options database = round->store;
+    char folder[EXPORT_FOLDER_BYTES];
+    const int err = lake_recover_check_mounted(round, msg);
+
+    database.location = round->catalog.database_location;
+    const bool was_deleted = err == TG_NOT_FOUND && database.location != NULL &&
+                             lake_database_folder(&database, round->id, round->table, false, folder,
+                                                  &(struct tg_errmsg){0}) == 0;
+    if (err == 0 || was_deleted) {
+        msg->text[0] = '\0';
+        return 0;
+    }
+    return tg_wrap(msg, err, "could not withdraw table %s, so readers may still get its old rows",
+                   round->table);
+}
+
 /* Withdraws a table, and then runs its last round if the order asks for one. */
 static int withdraw(struct lake_round *round, const struct msg_task *order,
                     struct export_progress *progress, struct lake_result *result,
                     struct tg_errmsg *msg)
 {
-    const int err = lake_withdraw(round, order->has_successor, msg);
+    int err = lake_withdraw(round, order->has_successor, msg);
 
     progress->is_withdrawn = true; /* perhaps in part */
+    if (err == 0)
+        err = confirm_withdrawal(round, msg);
+    if (err == 0 && properties_get(&order->target.headers, "unerased_table") != NULL)
+        err = lake_find_remaining_files(round, &result->unerased, msg);
     if (err != 0 || order->work != EXPORT_WORK_LAST_ROUND)
         return err;
     round->is_dropped = round->omits_hint = true;
@@ -223,7 +248,8 @@ static int run_round(const struct export_resources *resources, struct task *task
     const uint64_t now_us = clock_wall_us(task->loads->clock);
     const uint64_t sweep_us = now_us + SWEEP_INTERVALS * order->limits.batch_seconds * 1000000;
 
-    memcpy(task->reply.error, result.loss.text, sizeof task->reply.error);
+    memcpy(task->reply.error, result.loss.text[0] != '\0' ? result.loss.text : result.unerased.text,
+           sizeof task->reply.error);
     if (result.owes_sweep && (result.due_us == 0 || result.due_us > sweep_us))
         result.due_us = sweep_us;
     if (result.due_us != 0)

@@ -336,6 +336,101 @@ static void test_an_excluded_table_loses_its_hold(void **state)
     assert_int_equal(coordinator_scene_table(&f.scene, "t")->retention.hold_count, 0);
 }
 
+static void test_no_new_name_exposes_an_excluded_table(void **state)
+{
+    static const char *const exposing[] = {
+        "ALTER TABLE u RENAME v",
+        "RENAME TABLE u TO w, w TO v",
+        "ALTER TABLE t REPLACE WITH TABLE u PROPERTIES ('swap' = 'false')",
+        "ALTER TABLE t REPLACE WITH TABLE u FORCE",
+        "ALTER TABLE u REPLACE WITH TABLE t",
+    };
+    const struct command drop = {.type = COMMAND_DROP_TABLE, .name = {"d", "u", .recycle_s = 60}};
+
+    (void)state;
+    create_table("u");
+    sql(EXPORT ", 'exclude_tables' = 'u, w')");
+    for (size_t i = 0; i < sizeof exposing / sizeof exposing[0]; i++)
+        expect(exposing[i], "export e leaves the table out");
+    assert_int_equal(fake_consensus_do(f.scene.fake, &drop).err, 0);
+    expect("RECOVER TABLE u AS v", "export e leaves the table out");
+    expect("RECOVER TABLE u AS w", "[[w]]");
+    sql("ALTER TABLE w RENAME u");
+    sql("ALTER TABLE u SET ('export' = 'false')");
+    expect("ALTER TABLE t REPLACE WITH TABLE u", "export e leaves the table out");
+    sql("ALTER TABLE u RENAME v");
+}
+
+static uint32_t deadline_of(const char *table)
+{
+    return coordinator_scene_table(&f.scene, table)->retention.erasure.seconds;
+}
+
+static void test_a_name_keeps_its_erasure_deadline(void **state)
+{
+    (void)state;
+    sql("ALTER TABLE t SET ('erasure_seconds' = '100')");
+    create_table("u");
+    sql("ALTER TABLE t REPLACE WITH TABLE u PROPERTIES ('swap' = 'false')");
+    assert_int_equal(deadline_of("t"), 100);
+    create_table("u");
+    sql("ALTER TABLE u REPLACE WITH TABLE t");
+    assert_int_equal(deadline_of("t"), 100);
+    assert_int_equal(deadline_of("u"), 100);
+    sql("ALTER TABLE u SET ('erasure_seconds' = '200')");
+    sql("ALTER TABLE t REPLACE WITH TABLE u");
+    assert_int_equal(deadline_of("t"), 200);
+    assert_int_equal(deadline_of("u"), 100);
+}
+
+static void test_names_are_sent_again_when_an_alias_joins_the_set(void **state)
+{
+    struct call *call;
+
+    (void)state;
+    start();
+    commit_version();
+    sql("ALTER TABLE t RENAME old");
+    create_table("t");
+    fail_table("old", TASK_FAILED); /* the folder is not mounted */
+    while ((call = task_of("")) != NULL)
+        finish(call);
+    answer(task_of("t"), (struct msg_task_reply){.outcome = TASK_DONE,
+                                                 .exported = {.number = 1, .folder = "t-2"}});
+    expect_set("\"missing\":[\"old\"]");
+    sql("RESUME EXPORT e");
+    while ((call = task_of("")) != NULL)
+        finish(call);
+    answer(task_of("old"),
+           (struct msg_task_reply){
+               .outcome = TASK_DONE,
+               .exported = {.number = 2, .version = 1, .folder = "t", .has_alias = true}});
+    assert_non_null(call = task_of(""));
+    assert_non_null(strstr(buf_cstr(&call->order.set), "t/renamed"));
+    assert_int_not_equal(call->order.name_count, 0);
+}
+
+static void test_a_purged_table_keeps_its_job_until_its_files_are_deleted(void **state)
+{
+    (void)state;
+    start();
+    sql("ALTER TABLE t SET ('erasure_seconds' = '100')");
+    sql("DROP TABLE t FORCE");
+    expect_set("{" ENTRY("u", 0) "}");
+    for (int i = 0; i < 3; i++) {
+        struct call *call = task_of("t");
+
+        assert_non_null(call);
+        assert_string_equal(properties_get(&call->order.target.headers, "unerased_table"), "t");
+        answer(call, (struct msg_task_reply){.outcome = TASK_DONE, .error = "delete that folder"});
+        expect("SHOW EXPORT", "delete that folder");
+        fake_clock_advance_ms(&f.scene.clock, EXPORT_RECHECK_MS);
+        finish(task_of(""));
+    }
+    finish_withdrawal("t");
+    assert_int_equal(jobs()->count, 2);
+}
+
 static bool can_read(table_id table, uint64_t job)
 {
     const struct msg_read_point request = {.by_id = {.table = table, .user = "root", .job = job}};
@@ -441,6 +536,10 @@ int main(void)
         TEST(test_purging_removes_jobs),
         TEST(test_a_withdrawal_outlasts_late_tasks),
         TEST(test_an_excluded_table_loses_its_hold),
+        TEST(test_no_new_name_exposes_an_excluded_table),
+        TEST(test_a_name_keeps_its_erasure_deadline),
+        TEST(test_names_are_sent_again_when_an_alias_joins_the_set),
+        TEST(test_a_purged_table_keeps_its_job_until_its_files_are_deleted),
         TEST(test_only_its_export_reads_a_dropped_table),
         TEST(test_the_first_round_has_all_of_many_tables),
         TEST(test_it_needs_privileges_on_the_database),
