@@ -314,7 +314,8 @@ bool declared_time_parse(struct slice text, int64_t *us)
     return text.len == 0 && hours <= TIME_HOURS_MAX && minutes < 60 && seconds < 60;
 }
 
-int64_t declared_time_truncate(int64_t us, unsigned scale)
+/* Cuts off the digits beyond `scale`, as MariaDB does. */
+static int64_t declared_time_truncate(int64_t us, unsigned scale)
 {
     int64_t unit = 1;
 

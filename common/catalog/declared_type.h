@@ -85,8 +85,6 @@ bool declared_type_is_time(const struct schema_column *column);   /* accepts NUL
 unsigned declared_time_scale(const struct schema_column *column); /* digits of the fraction */
 /* Reads [-]h:m[:s[.fraction]] as microseconds. */
 bool declared_time_parse(struct slice text, int64_t *us);
-/* Cuts off the digits beyond `scale`, as MariaDB does. */
-int64_t declared_time_truncate(int64_t us, unsigned scale);
 /* Returns the length of the terminated text. A time that `scale` digits cannot hold gets six, so it equals
  * no stored one. */
 size_t declared_time_print(int64_t us, unsigned scale, char text[TYPE_TEXT_MAX]);

@@ -64,7 +64,8 @@ void insertion_check_zones(struct insertion *in, uint32_t n, uint8_t zones)
         sql_check_zones(in->ctx, column, zones | expr_column_zones(in->schema, column));
 }
 
-int insertion_find(struct insertion *in, const char *name)
+/* The index of a column of the table, or -1 after an error. */
+static int insertion_find(struct insertion *in, const char *name)
 {
     const int index = schema_find(in->schema, name, strlen(name));
 

@@ -25,8 +25,6 @@ struct insertion {
 void insertion_init(struct insertion *in, struct sql_work *work,
                     const struct sql_statement *statement, const char *label);
 bool insertion_open_table(struct insertion *in);
-/* The index of a column of the table, or -1 after an error. */
-int insertion_find(struct insertion *in, const char *name);
 bool insertion_add_column(struct insertion *in, const char *name);
 /* Adds the statement's columns, or all if it lists none. */
 bool insertion_add_columns(struct insertion *in);

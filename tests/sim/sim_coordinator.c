@@ -581,12 +581,6 @@ void sim_coordinator_transfer(struct sim_coordinator *coordinator)
     sim_coordinator_turn(coordinator);
 }
 
-void sim_coordinator_servers(const struct sim_coordinator *coordinator,
-                             struct consensus_servers *servers)
-{
-    raft_members_servers(&coordinator->raft.consensus, servers);
-}
-
 struct sim_coordinator *sim_coordinator_newest(struct sim_coordinator **coordinators)
 {
     struct sim_coordinator *newest = NULL;

@@ -45,9 +45,6 @@ void sim_coordinator_info(unsigned i, struct coordinator_info *info);
 void sim_coordinator_admin(struct sim_coordinator *coordinator, const struct command *command);
 /* Transfers leadership. */
 void sim_coordinator_transfer(struct sim_coordinator *coordinator);
-/* The Raft configuration; leader only. */
-void sim_coordinator_servers(const struct sim_coordinator *coordinator,
-                             struct consensus_servers *servers);
 /* The running coordinator with the highest applied index, or NULL. */
 struct sim_coordinator *sim_coordinator_newest(struct sim_coordinator **coordinators);
 /* If it leads, pauses it just before it learns the result of a round of confirmation. It may be replaced

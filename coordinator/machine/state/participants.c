@@ -43,7 +43,9 @@ uint8_t participants_zone(const struct participants *participants,
     return (uint8_t)(first - participants->list);
 }
 
-bool participants_share_host(const struct participant_info *a, const struct participant_info *b)
+/* Compares the advertised hosts as text. */
+static bool participants_share_host(const struct participant_info *a,
+                                    const struct participant_info *b)
 {
     const char *port = strrchr(a->rpc, ':');
     return port != NULL && strncmp(a->rpc, b->rpc, (size_t)(port - a->rpc) + 1) == 0;

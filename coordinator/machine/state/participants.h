@@ -53,8 +53,6 @@ int participants_index(const struct participants *participants, node_id node);
  * them. */
 uint8_t participants_zone(const struct participants *participants,
                           const struct participant_info *participant);
-/* Compares the advertised hosts as text. */
-bool participants_share_host(const struct participant_info *a, const struct participant_info *b);
 /* How likely two participants are to fail together: 0 if they share neither a zone nor a host. The
  * host of one without a zone is its zone. In a sum over the other replicas of a tablet, which is
  * below 16, one shared zone outweighs all shared hosts. */

@@ -157,7 +157,8 @@ static version_t next_era(const struct tablet_state *state, version_t after)
     return next;
 }
 
-version_t compaction_next_restore(const struct tablet_state *state)
+/* The first visible restore in the tail, or UINT64_MAX. */
+static version_t compaction_next_restore(const struct tablet_state *state)
 {
     version_t next = UINT64_MAX;
 

@@ -21,9 +21,6 @@ struct version_view compaction_tail(const struct tablet_state *state);
  * reaches into the packs counts as having one. */
 bool compaction_tail_has(const struct tablet_state *state, version_t version);
 
-/* The first visible restore in the tail, or UINT64_MAX. */
-version_t compaction_next_restore(const struct tablet_state *state);
-
 bool compaction_flush_is_due(const struct compactor_options *options,
                              const struct tablet_state *state, bool keyed, bool idle);
 /* The size of a keyed tail for back-pressure. A version counts as at most FLUSH_BYTES, so that a few large
