@@ -37,6 +37,15 @@ def kafka(tmp_path_factory):
 
 
 @pytest.fixture
+def broker(runs_kafka_client):
+    """A kafka_mock.Broker without topics."""
+    import kafka_mock  # loads librdkafka
+
+    with contextlib.closing(kafka_mock.Broker()) as mock:
+        yield mock
+
+
+@pytest.fixture
 def registry():
     """A running schema_registry.Registry."""
     import schema_registry  # only `scripts/setup sources` installs its client

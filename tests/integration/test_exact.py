@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The header and the table property `exact`, and what an operator sees of other loads."""
 
-import contextlib
 import itertools
 import json
 import re
@@ -13,7 +12,6 @@ import pyarrow as pa
 import pymysql
 import pytest
 
-import kafka_mock
 import mysql_client
 import tide
 from arrow_streams import ARROW, PARQUET, parquet, stream
@@ -29,12 +27,6 @@ def c():
     with tide.Cluster(1, 1, tide.WAIT_VISIBLE) as cluster:
         cluster.sql("CREATE DATABASE d")
         yield cluster
-
-
-@pytest.fixture
-def broker(runs_kafka_client):
-    with contextlib.closing(kafka_mock.Broker()) as mock:
-        yield mock
 
 
 def create(c, columns, exact=None, key="DUPLICATE", db="d"):

@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the status and the metrics say about a Routine Load that runs, but loses data."""
 
-import contextlib
 import json
 import re
 
 import pytest
 
-import kafka_mock
 import tide
 from routine_load import (
     Job,
@@ -23,12 +21,6 @@ PROPERTIES = (
 )
 SEQUENCE_COLUMN = ", `when` BIGINT" + PROPERTIES % ("sequence_col", "when")
 HIDDEN_SEQUENCE = PROPERTIES % ("sequence_type", "BIGINT")
-
-
-@pytest.fixture
-def broker(runs_kafka_client):
-    with contextlib.closing(kafka_mock.Broker()) as mock:
-        yield mock
 
 
 def gauge(c, name):

@@ -17,10 +17,9 @@ from test_backup import backup
 
 
 @pytest.fixture
-def broker(runs_kafka_client):
-    with contextlib.closing(kafka_mock.Broker()) as mock:
-        mock.create_topic("t", 2)
-        yield mock
+def broker(broker):
+    broker.create_topic("t", 2)
+    return broker
 
 
 def error_log(row):

@@ -11,9 +11,8 @@ import threading
 
 import pytest
 
-import kafka_mock
 import tide
-from routine_load import REJECTED, Job
+from routine_load import REJECTED, Job, record
 
 URL = "confluent.schema.registry.url"
 LOGIN = "confluent.schema.registry.basic.auth.user.info"
@@ -66,10 +65,9 @@ class StubHandler(http.server.BaseHTTPRequestHandler):
 
 
 @pytest.fixture
-def broker(runs_kafka_client):
-    with contextlib.closing(kafka_mock.Broker()) as mock:
-        mock.create_topic("t")
-        yield mock
+def broker(broker):
+    broker.create_topic("t")
+    return broker
 
 
 @pytest.fixture
@@ -77,11 +75,6 @@ def stub():
     with contextlib.closing(StubRegistry()) as server:
         server.add(1, record("Row", k="int", v="string"))
         yield server
-
-
-def record(name, **fields):
-    listed = [{"name": field, "type": type} for field, type in fields.items()]
-    return {"type": "record", "name": name, "fields": listed}
 
 
 def logical(type, name, **attributes):

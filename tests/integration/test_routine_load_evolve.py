@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Routine Loads that add and widen columns, from a mock broker."""
 
-import contextlib
 import json
 
 import pytest
 
 import iceberg_table
-import kafka_mock
 import tide
 from routine_load import REJECTED, Job, start, wait_reports
 from test_erasure import export, objects
@@ -15,10 +13,9 @@ from test_job_losses import gauge
 
 
 @pytest.fixture
-def broker(runs_kafka_client):
-    with contextlib.closing(kafka_mock.Broker()) as mock:
-        mock.create_topic("t", 2)
-        yield mock
+def broker(broker):
+    broker.create_topic("t", 2)
+    return broker
 
 
 def produce(broker, *rows, **options):

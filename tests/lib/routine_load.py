@@ -106,6 +106,12 @@ def messages(keys):
     return [f"{key}\tv{key}" for key in keys]
 
 
+def record(name, **fields):
+    """The schema of an Avro record."""
+    listed = [{"name": field, "type": type} for field, type in fields.items()]
+    return {"type": "record", "name": name, "fields": listed}
+
+
 def reports(c):
     """The detail of each loss that the status reports for a Routine Load, by the end of its name."""
     endings = ("_losing_values", "_paths_unmatched", "_new_snapshot", "_unfilled_columns")

@@ -19,17 +19,12 @@ from confluent_kafka.schema_registry import Schema, SchemaReference
 import kafka_broker
 import schema_registry
 import tide
-from routine_load import REJECTED, Job
+from routine_load import REJECTED, Job, record
 
 PREFIX = "confluent.schema.registry."
 SCHEMAS, DATA_PER_SCHEMA = 300, 10
 
 pytestmark = pytest.mark.usefixtures("runs_kafka_client")
-
-
-def record(name, **fields):
-    listed = [{"name": field, "type": type} for field, type in fields.items()]
-    return {"type": "record", "name": name, "fields": listed}
 
 
 def produce(kafka, topic, messages):
