@@ -208,7 +208,11 @@ static const char *put_scalar(struct decoder *d, const struct json_value *schema
             return put_time(d, value, &TIME_TYPES[i]);
     if (is_number && (d->type.kind == TYPE_DATE || d->type.kind == TYPE_DATETIME))
         return "is a number and not a time; use a numeric column";
-    if (is_number) {
+    /* MySQL's YEAR is 0 or from 1901 to 2155. The binary log has 0 for the first and subtracts 1900
+     * from the others, but Debezium adds 1900 to all. */
+    if (slice_equal_str(name, "io.debezium.time.Year") && slice_equal_str(text, "1900")) {
+        buf_append_u8(d->out, '0');
+    } else if (is_number) {
         buf_append(d->out, text.data, text.len);
     } else if (member_is(schema, "type", "bytes")) {
         if (!decode_bytes(d, value))

@@ -435,6 +435,8 @@ def test_logical_types(c):
         (named("time.NanoTimestamp"), 10, "1970-01-01 00:00:00.00000001"),
         (named("time.MicroTime"), -360_000_500_000, "-100:00:00.5"),
         (named("time.IsoTimestamp", "string"), "2024-06-01T10:00:00Z", "2024-06-01T10:00:00"),
+        (named("time.Year", "int32"), 1900, "0"),
+        (named("time.Year", "int32"), 1901, "1901"),
         ({"type": "bytes"}, "AAE=", "0x0001"),
         ({"type": "array", "items": decimal(1)}, ["Dw==", None], "[1.5,null]"),
     ]
