@@ -8,6 +8,8 @@ import pytest
 import tide
 from postgres_server import PROGRAMS, Postgres
 
+pytest.register_assert_rewrite("debezium_worker")
+
 
 @pytest.fixture(scope="module", params=PROGRAMS, ids="pg{}".format)
 def postgres(request):

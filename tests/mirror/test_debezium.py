@@ -4,7 +4,6 @@
 import contextlib
 import datetime as dt
 import json
-import re
 import struct
 import uuid
 from decimal import Decimal
@@ -12,13 +11,10 @@ from decimal import Decimal
 import pytest
 from psycopg.types.json import Jsonb
 
-import jvm
 import postgres_server
 import tide
-from kafka_broker import write_properties
+from debezium_worker import Debezium, skip_event
 from routine_load import Job, apply_snapshot_remedy, reports, wait_reports
-
-CONVERTER = "org.apache.kafka.connect.json.JsonConverter"
 
 
 def integer(bits):
@@ -114,51 +110,21 @@ TYPES = [
 ]
 
 
-class Pipeline:
+class Pipeline(Debezium):
     def __init__(self, c, kafka, source, folder):
-        self.c, self.kafka, self.source, self.folder = c, kafka, source, folder
+        connector = {
+            "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
+            "plugin.name": "pgoutput",
+            "database.port": source.port,
+            "database.user": "postgres",
+            "database.dbname": "postgres",
+        }
+        super().__init__(c, kafka, folder, connector)
         self.db = source.connect()
-        self.worker = None
-        c.sql("CREATE DATABASE d")
 
     def close(self):
         self.db.close()
-        if self.worker:
-            self.worker.kill()
-
-    def restart_debezium(self, **settings):
-        guide = (tide.SOURCE / "docs/guide/debezium.md").read_text()
-        converters = {"key.converter": CONVERTER, "value.converter": CONVERTER}
-        worker = converters | {
-            "bootstrap.servers": self.kafka.address,
-            "listeners": f"http://127.0.0.1:{self.c.ports.spare[0]}",
-            "offset.storage.file.filename": self.folder / "offsets",
-            "offset.flush.interval.ms": 1000,
-            "plugin.discovery": "service_load",
-        }
-        connector = converters | {
-            "name": "source",
-            "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
-            "plugin.name": "pgoutput",
-            "database.hostname": "127.0.0.1",
-            "database.port": self.source.port,
-            "database.user": "postgres",
-            "database.dbname": "postgres",
-            "topic.prefix": "app",
-            "topic.creation.default.partitions": 1,
-            "topic.creation.default.replication.factor": 1,
-            **dict(re.findall(r"^([\w.]+)=(\w+)$", guide, re.M)),
-            **settings,
-        }
-        if self.worker:
-            self.worker.kill()
-        self.worker = jvm.Server(
-            self.folder / "log",
-            jvm.classpath("tests/mirror/debezium"),
-            "org.apache.kafka.connect.cli.ConnectStandalone",
-            write_properties(self.folder / "worker.properties", worker),
-            write_properties(self.folder / "source.properties", connector),
-        )
+        super().close()
 
     def follow(self, table, has_sequence=False):
         theirs, ours = (
@@ -199,16 +165,7 @@ class Pipeline:
                 for kind, value in zip(TYPES, row[1:])
             }
 
-        def ours():
-            assert (row := job.show())["State"] != "PAUSED", row["ReasonOfStateChanged"]
-            response = tide.request(self.c.address(), "GET", f"/api/d/{job.name}/_scan?format=json")
-            lines = response.text().splitlines() if response.status == 200 else []
-            return values(list(json.loads(line, parse_float=str).values()) for line in lines)
-
-        expected = values(self.db.execute(f"SELECT * FROM {job.name}"))
-        with contextlib.suppress(tide.Timeout):
-            return self.worker.wait_until("both are equal", lambda: ours() == expected)
-        assert ours() == expected
+        self.wait_equal(job, self.db.execute(f"SELECT * FROM {job.name}"), values)
 
 
 @pytest.fixture
@@ -307,10 +264,6 @@ def test_defaults_of_new_columns_are_reported(p):
 
 
 def test_remedies_of_the_guide(p):
-    def skip(row):
-        offset = int(re.search(r"offset (\d+)", row["ReasonOfStateChanged"])[1])
-        job.resume_with({"kafka_partitions": 0, "kafka_offsets": offset + 1})
-
     r, job = tide.seeded_random(), p.follow("t")
     p.write(r, "t", 20)
     p.restart_debezium()
@@ -320,7 +273,7 @@ def test_remedies_of_the_guide(p):
     p.write(r, "t", 20)
     paused = job.wait_paused("truncated")
     p.c.sql("TRUNCATE TABLE d.t")
-    skip(paused)
+    skip_event(job, paused)
     p.check(job)
 
     p.db.execute("ALTER TABLE t ADD large text, ALTER c6 TYPE numeric(14,4)")
@@ -335,7 +288,7 @@ def test_remedies_of_the_guide(p):
     p.db.execute("UPDATE t SET k = 101 WHERE k = 100")
     paused = job.wait_paused("REPLICA IDENTITY FULL")
     p.c.sql("INSERT INTO d.t (k, c1, c6) VALUES (101, 7, 1.2345)")
-    skip(paused)
+    skip_event(job, paused)
     p.write(r, "t", 20)
     p.check(job)
 

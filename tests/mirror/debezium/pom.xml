@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- SPDX-License-Identifier: Apache-2.0 -->
-<!-- The class path of Kafka Connect with Debezium; see test_debezium.py. -->
+<!-- The class path of Kafka Connect with Debezium; see debezium_worker.py. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>tidegate</groupId>
@@ -8,6 +8,7 @@
   <version>1</version>
 
   <properties>
+    <debezium.version>3.7.1.Final</debezium.version>
     <kafka.version>4.4.0</kafka.version>
   </properties>
 
@@ -15,7 +16,12 @@
     <dependency>
       <groupId>io.debezium</groupId>
       <artifactId>debezium-connector-postgres</artifactId>
-      <version>3.7.1.Final</version>
+      <version>${debezium.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>io.debezium</groupId>
+      <artifactId>debezium-connector-mysql</artifactId>
+      <version>${debezium.version}</version>
     </dependency>
     <dependency>
       <groupId>org.apache.kafka</groupId>

@@ -291,6 +291,9 @@ static void test_descriptions(void **state)
 {
     static const char *const CASES[][3] = {
         {"{'type':'int','connect.type':'int16'}", "00", "'type':'int16','optional':false"},
+        /* AvroConverter puts null last if an optional field has a default. */
+        {"[{'type':'int','connect.default':7,'connect.type':'int8'},'null']", "02",
+         "'type':'int8','optional':true"},
         {"['null'," LOGICAL("int", "date") "]", "00",
          "'type':'int32','name':'io.debezium.time.Date','optional':true"},
         {LOGICAL("long", "timestamp-micros"), "00",
