@@ -153,7 +153,7 @@ void error_logs_close(struct error_logs *logs)
 
 bool error_logs_has_expired(const struct error_logs *logs)
 {
-    return atomic_load(&logs->expiry_us) < clock_wall_us(logs->clock);
+    return logs != NULL && atomic_load(&logs->expiry_us) < clock_wall_us(logs->clock);
 }
 
 void error_logs_remove_expired(struct error_logs *logs)

@@ -29,7 +29,7 @@ struct error_logs;
 int error_logs_open(const char *dir, struct clock *clock, struct random_source *random,
                     struct error_logs **logs, struct tg_errmsg *msg);
 void error_logs_close(struct error_logs *logs);
-/* Whether a file is older than ERROR_LOG_KEEP_US. Never blocks. */
+/* Whether a file is older than ERROR_LOG_KEEP_US; false if `logs` is NULL. Never blocks. */
 bool error_logs_has_expired(const struct error_logs *logs);
 /* Deletes those files, which have rows of input. Blocks on the disk. */
 void error_logs_remove_expired(struct error_logs *logs);
