@@ -355,6 +355,8 @@ static void cluster_settle(struct cluster *cluster)
     const bool recovers = cluster->net.options->steady_recovery && !cluster->net.settling;
     cluster->net.settling = true;
     sim_nemesis_end(&cluster->nemesis);
+    /* At one row per read, looking up the labels of many retries would take most of the time. */
+    knobs_drawn[KNOB_GROUP_ROWS_PER_READ] = 0;
     if (recovers)
         cluster_recover(cluster);
     if (cluster->net.holds_precommits)
