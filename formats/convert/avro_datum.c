@@ -28,7 +28,7 @@ struct decoder {
     struct avro_decoding *decoding;
     int err;
     const char *reason;
-    bool has_text_branch; /* the union that has just selected the current scalar */
+    bool has_text_branch; /* the current scalar is a branch of a union that also allows text */
     struct slice field;   /* avro_member.text of the innermost field with the error */
 };
 
@@ -173,7 +173,8 @@ static void put_string(struct decoder *d, struct slice text)
     }
 }
 
-/* Call it for each string value that the data or the schema supplies. `text` is its start. */
+/* Records that a string value is text, if it could be taken for bytes. Call it for each string value that the
+ * data or the schema supplies. `text` begins at the value's first character. */
 static inline void note_text(struct decoder *d, struct slice text)
 {
     if (avro_has_origin(text) && d->decoding->origins != NULL)

@@ -13,7 +13,7 @@ enum {
     AVRO_JSON_BYTES_MAX = 32 * 1024 * 1024
 };
 
-/* The JSON has the same text for the string "0x41" and the byte 0x41. This tells them apart. */
+/* The JSON has the same text for the string "0x41" and the byte 0x41. The origin tells them apart. */
 enum avro_origin {
     AVRO_FROM_TEXT,
     AVRO_FROM_BYTES,

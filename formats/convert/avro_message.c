@@ -8,23 +8,24 @@
 enum { HEADER_BYTES = 5 };
 
 struct avro_entry {
-    int64_t name;               /* from entry_name() */
+    int64_t tagged_id;          /* from tag_id() */
     struct avro_schema *schema; /* NULL if it is unusable */
     UT_hash_handle hh;
     char fault[];
 };
 
-static int64_t entry_name(int32_t id, bool is_key)
+/* Combines an id with whether a key or a value uses it, for the hash table. */
+static int64_t tag_id(int32_t id, bool is_key)
 {
     return (int64_t)id * 2 + is_key;
 }
 
 static const struct avro_entry *find(const struct avro_schemas *schemas, int32_t id, bool is_key)
 {
-    const int64_t name = entry_name(id, is_key);
+    const int64_t tagged_id = tag_id(id, is_key);
     const struct avro_entry *entry;
 
-    HASH_FIND(hh, schemas->entries, &name, sizeof name, entry);
+    HASH_FIND(hh, schemas->entries, &tagged_id, sizeof tagged_id, entry);
     return entry;
 }
 
@@ -85,11 +86,11 @@ void avro_schemas_add(struct avro_schemas *schemas, int32_t id, bool is_key,
     struct avro_entry *entry = tg_must_calloc(1, bytes);
 
     TG_CHECK(!avro_schemas_has(schemas, id, is_key));
-    entry->name = entry_name(id, is_key);
+    entry->tagged_id = tag_id(id, is_key);
     entry->schema = schema;
     if (schema == NULL)
         memcpy(entry->fault, fault, fault_len);
-    HASH_ADD(hh, schemas->entries, name, sizeof entry->name, entry);
+    HASH_ADD(hh, schemas->entries, tagged_id, sizeof entry->tagged_id, entry);
     schemas->bytes += bytes + (schema != NULL ? schema->bytes : 0);
 }
 

@@ -235,7 +235,7 @@ int avro_reader_decode(struct avro_reader *reader, struct slice key, struct slic
     return err;
 }
 
-/* ---- Strings and bytes. The decoder has bounded the depth of the recursions. ---- */
+/* ---- Strings and bytes ---- */
 
 static int compare_values(const void *a, const void *b)
 {
@@ -245,7 +245,8 @@ static int compare_values(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Adds the bytes within `value` to r->bytes_values. *next is the index of its first entry in r->origins. */
+/* Adds the bytes within `value` to r->bytes_values. *next is the index of its first entry in r->origins.
+ * The decoder has bounded the depth of this recursion, and of that in contains_union_bytes. */
 static void list_bytes(struct avro_reader *r, const struct json_value *value, size_t *next)
 {
     const struct json_value *part;

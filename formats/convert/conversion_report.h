@@ -16,7 +16,7 @@ enum conversion_change {
     CONVERSION_BOOLEAN,
     CONVERSION_PARSED,
     CONVERSION_HEXADECIMAL,
-    CONVERSION_MEMBERS /* a STRUCT lacks some; each of them also counts in `unknown` */
+    CONVERSION_MEMBERS /* a STRUCT has no field for some members; each also counts in `unknown` */
 };
 enum { CONVERSION_ENTRIES_MAX = 16 };
 

@@ -103,8 +103,7 @@ static void print_read_change(const struct row_converter *c, const struct field_
               "meant, or use a STRING column"
         : change->kind == FIELD_HEXADECIMAL
             ? "it would store the bytes of a union as hexadecimal text, which a string of that "
-              "union can equal; "
-              "load that part into a STRING or BLOB column with jsonpaths"
+              "union can equal; load that part into a STRING or BLOB column with jsonpaths"
             : "it would store this boolean as 1 or 0; send a string, or use a BOOLEAN column");
 }
 

@@ -40,8 +40,8 @@ struct schema_evolution {
     uint32_t count;
     uint32_t count_before_row;
     bool is_in_row;
-    bool has_begun_row;       /* with or without a schema */
-    bool has_earlier_row;     /* than the one that is examined */
+    bool has_begun_row;       /* schema_evolution_begin_row has been called */
+    bool has_earlier_row;     /* the batch has a row before the current one */
     bool follows_rows;        /* a column is added for a row that is not the first */
     char excess[NAME_BYTES];  /* the first field whose change is not allowed, or "" */
     struct slice excess_line; /* of its row, once that has ended */

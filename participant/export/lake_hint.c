@@ -156,7 +156,8 @@ int lake_withdraw(const struct lake_round *round, bool has_successor, struct tg_
     return 0;
 }
 
-/* Ignores the empty objects with which some programs mark a folder on S3. */
+/* Sets the bool at `data` for any file. Ignores the empty objects with which some programs mark a folder
+ * on S3. */
 static int note_any_file(void *data, const char *name)
 {
     *(bool *)data |= name[strlen(name) - 1] != '/';

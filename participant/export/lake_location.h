@@ -40,7 +40,8 @@ struct lake_location {
     struct buf listed;  /* for each of those objects, a uint16_t with a bit for each kind of file */
     struct buf damaged; /* names of the files that were read and had wrong contents */
     bool owes_sweep;    /* the last tidying has put its sweep off */
-    /* The start of the name of a file in which another program may have stored values, or "". */
+    /* A file in which another program may have stored values, as the last sweep found it, or "". A long
+     * name is truncated. */
     char foreign_file[ICEBERG_NAME_BYTES];
 };
 

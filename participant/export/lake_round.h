@@ -31,7 +31,8 @@ struct lake_result {
     bool owes_sweep; /* a round should follow soon even if the table does not change */
     /* Describes the loss of rows that only the lake had, or is empty. The round may succeed. */
     struct tg_errmsg loss;
-    /* Names files that the user must delete for the erasure deadline, or is empty. Likewise. */
+    /* Names files that the user must delete for the erasure deadline, or is empty. The round may
+     * succeed. */
     struct tg_errmsg unerased;
 };
 

@@ -92,6 +92,7 @@ bool export_may_end(const struct job_view *view, const struct job *job)
     }
     if (planner->round.work != EXPORT_WORK_WITHDRAW)
         return false;
+    /* A task that finds files of the purged table succeeds, and names them in its error. */
     const bool has_unerased_files = export_unerased_table(job) != NULL && planner->error[0] != '\0';
     if (slot->failures == 0)
         return planner->round.is_done && !has_unerased_files &&

@@ -529,7 +529,9 @@ static int take_in_sequence(struct batch *b, struct partition_state *p,
         take_message(b, p, message);
     }
     const bool is_postponed = err == TG_TIMEOUT && b->messages > 0;
-    b->is_full |= is_postponed || (follows_unread && b->messages > 1 && time_is_up(b));
+    const bool has_searched_too_long = follows_unread && b->messages > 1 && time_is_up(b);
+
+    b->is_full |= is_postponed || has_searched_too_long;
     return is_postponed ? 0 : err;
 }
 

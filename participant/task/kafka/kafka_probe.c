@@ -18,7 +18,7 @@ struct probe {
     struct kafka_client *client;
     struct job_batch *batch; /* gets the ranges; NULL to check only the number of partitions */
     int request_ms;
-    /* Only in a search by time: the question and the answer of look_up_once(). */
+    /* Only in a search by time: look_up_once() finds `offset` from the other two. */
     int32_t partition;
     int64_t time_ms, offset;
 };

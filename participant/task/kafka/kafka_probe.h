@@ -17,8 +17,8 @@ int kafka_probe_ends(struct kafka_client *client, const struct task *task,
 struct kafka_time_search {
     int32_t partition;
     int64_t end; /* the offset; lowered to the first message with a timestamp above `limit_ms` */
-    int64_t
-        highest_ms; /* begins as a positive time, and rises if a message before `end` has a higher one */
+    /* Begins as a positive time, and rises if a message before `end` has a higher one. */
+    int64_t highest_ms;
     int64_t limit_ms;     /* the highest timestamp that counts */
     uint64_t deadline_ms; /* monotonic; no request begins after it */
 };
