@@ -174,7 +174,8 @@ static void check_addresses(struct coordinator_core *core)
 {
     uint64_t now_us = clock_monotonic_us(core->env.clock);
     uint64_t now_ms = now_us / 1000;
-    bool warn = now_ms >= core->address_warning_ms;
+    /* A sole member has no peer that would look for it at the replicated address. */
+    bool warn = now_ms >= core->address_warning_ms && replicated(core)->count > 1;
 
     if (core->address_check_ms == 0) /* the first poll has just been sent */
         core->address_check_ms = now_ms + PEER_POLL_MS / 2;

@@ -65,7 +65,7 @@ def python_blocks(page):
 
 
 @pytest.mark.long
-def test_stops_at_the_end_and_keeps_its_data(tmp_path):
+def test_stops_at_the_end_and_keeps_its_data(tmp_path, caplog):
     folder = tmp_path / "any folder"
     with pytest.raises(ZeroDivisionError), tidegate.start(folder) as client:
         assert isinstance(client, tidegate.Client) and len(servers(tmp_path)) == 2
@@ -81,6 +81,7 @@ def test_stops_at_the_end_and_keeps_its_data(tmp_path):
         client = pool.submit(tidegate.start, folder).result()
     with client:
         assert client.read("shop.orders").sort_by("id").to_pylist() == ROWS.to_pylist()
+    assert "address_mismatch" not in caplog.text  # although the ports have changed
 
 
 @pytest.mark.long
