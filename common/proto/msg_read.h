@@ -225,7 +225,7 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     F(ADDED(BOOL), precedes_delayed)                                                              \
     /* The bound is a version that an earlier table of the name had too. */                       \
     F(ADDED(BOOL), is_ambiguous)                                                                  \
-    /* The request's precommitted transaction, or 0. `version` is then the base version. */       \
+    /* The request's transaction if it writes the table, or 0. `version` is then its base. */     \
     F(ADDED(UINT(txn_id)), txn)
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 

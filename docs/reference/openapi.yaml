@@ -2488,7 +2488,7 @@ components:
       in: query
       description: >-
         Reads the tables of this precommitted transaction as they would be if it committed now. Needs the right
-        to commit it. A statement must be a SELECT. It reads other tables as committed, and succeeds even if it
+        to commit it. A statement must be a SELECT. It reads other tables as committed, and fails if it
         reads no table of the transaction.
       schema: {type: integer, format: int64}
     read_label:

@@ -469,10 +469,27 @@ static bool is_read_now(const struct sql_work *work, const struct sql_table_name
            snapshot_of(work, name).time_us == 0;
 }
 
+/* Returns the precommitted transaction that the session reads, or 0. Fails if the statement reads none of
+ * that transaction's tables, because a check of the wrong table would pass without seeing the load. */
+static txn_id check_sees_precommit(struct sql_work *work, const struct sql_statement *statement,
+                                   const struct sql_table *tables)
+{
+    if (work->ctx.err != 0 || !sql_session_reads_precommit(work->ctx.session))
+        return 0;
+    for (uint32_t i = 0; i < statement->table_count; i++)
+        if (statement->tables[i].label == NULL && tables[i].pinned.point.txn != 0)
+            return tables[i].pinned.point.txn;
+    sql_fail(&work->ctx, TG_INVALID,
+             "the query would not see the precommitted transaction; select from a table that the "
+             "transaction writes, without a FOR clause");
+    return 0;
+}
+
 /* The tables were resolved one after another, so a commit may be in only some of them. This fails
  * if, right after its instant, a version expires or a name gets another table. */
 static void reopen_at_one_instant(struct sql_work *work, const struct sql_statement *statement,
-                                  struct sql_table *tables, struct sql_source_table *descriptions)
+                                  txn_id session_txn, struct sql_table *tables,
+                                  struct sql_source_table *descriptions)
 {
     struct sql_context *ctx = &work->ctx;
 
@@ -486,7 +503,8 @@ static void reopen_at_one_instant(struct sql_work *work, const struct sql_statem
         if (!is_read_now(work, &statement->tables[i]))
             continue;
         /* A label may pass to another transaction, whose rows must not mix with those of the first. */
-        const struct moment moment = {.time_us = time_us, .txn = tables[i].pinned.point.txn};
+        const txn_id txn = tables[i].pinned.point.txn;
+        const struct moment moment = {.time_us = time_us, .txn = txn != 0 ? txn : session_txn};
         const struct sql_node *where =
             tables[i].pinned.point.ranges.is_set && is_pruned_in_zone(ctx, &tables[i])
                 ? sql_table_condition(&builder, statement, i)
@@ -540,8 +558,10 @@ bool sql_tables_pin(struct sql_work *work, struct sql_statement *statement,
         sql_table_open(work, &statement->tables[i], &tables[i], &descriptions[i]);
         open_times(&tables[i]);
     }
+    const txn_id session_txn = check_sees_precommit(work, statement, tables);
+
     if ((latest_count > 1 || precedes_view) && !ctx->session->describes && ctx->err == 0)
-        reopen_at_one_instant(work, statement, tables, descriptions);
+        reopen_at_one_instant(work, statement, session_txn, tables, descriptions);
     for (uint32_t i = 0; i < statement->table_count && work->views_us != 0; i++)
         if (statement->tables[i].view != NULL && (ctx->err == 0 || ctx->err == TG_INVALID))
             check_view(work, &statement->tables[i]);

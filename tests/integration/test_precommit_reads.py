@@ -255,6 +255,9 @@ def test_select_reads_all_tables_of_the_transaction(c):
         assert query(c, statement, parameter)["data"]["data"] == [[13, 14, 12, 13, 12]]
     assert c.sql(statement, "d")["data"] == [[12] * 5]
     assert "no precommitted" in query(c, f"SELECT * FROM {other}", "label=typo")["data"]
+    for source in other, f"{first} FOR VERSION AS OF 1", "information_schema.tables", "DUAL":
+        assert "would not see" in query(c, f"SELECT 1 FROM {source}", f"txn_id={txn}")["data"]
+    assert query(c, "SELECT count(*) FROM of_first", f"txn_id={txn}")["data"]["data"] == [[13]]
 
     host, port = tide.split_address(c.coordinators[0].mysql)
     both = (

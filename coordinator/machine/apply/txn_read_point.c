@@ -253,9 +253,10 @@ int txn_read_point(const struct state *state, struct time_lookup *times,
         err = check_txn(state, txn, message->precommit.user, msg);
     if (err != 0)
         return err;
-    reply->txn = txn->id;
-    if (table != NULL && writes_table(txn, table))
+    if (table != NULL && writes_table(txn, table)) {
+        reply->txn = txn->id;
         return read_written_table(state, times, txn, table, message, now_us, reply, msg);
+    }
     if (table != NULL && (err = check_other_table(state, txn, message, msg)) != 0)
         return err;
     return catalog_read_point(state, times, message, now_us, reply, msg);

@@ -683,7 +683,11 @@ static void parse(void *data)
         sql_check(ctx, 0) && sql_context_open(ctx) && parse_select(call) &&
         sql_is_local(ctx, &call->statement) &&
         (call->statement.table_count == 0 || sql_make_lenient(ctx, &call->statement));
-    if (!is_local) {
+    if (is_local && sql_session_reads_precommit(&call->open.session)) {
+        sql_fail(ctx, TG_INVALID,
+                 "the query would not see the precommitted transaction; select from a table that "
+                 "the transaction writes");
+    } else if (!is_local) {
         sql_statement_close(&call->statement);
         call->statement = (struct sql_statement){0};
     } else if (call->statement.table_count == 0) {
