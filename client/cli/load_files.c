@@ -751,7 +751,7 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
         printf("Already loaded (label %s). To load it again, give a new --label.\n", d->label);
     else
         printf("Already used: label %s, so nothing was loaded. If this input differs from that "
-               "load's, give a new --label.\n",
+               "load's, or its rows have been removed, give a new --label.\n",
                d->label);
     fflush(stdout);
     if (options->checks.count > 0)

@@ -95,10 +95,30 @@ def test_the_package_takes_each_library(cluster):
     with pytest.raises(ValueError, match="index"):  # its times would be lost
         client.load("d.t0", pandas.set_index("t").rename_axis(None))
     relation = duckdb.sql("SELECT range AS k FROM range(5000)")
-    relation.fetchone()
+    if hasattr(relation, "fetchone"):  # before DuckDB 2
+        relation.fetchone()
     assert client.load("d.inspected", relation, create=True).rows == 5000
     scanned = client.scan("d.t0")
     assert duckdb.from_arrow(scanned).count("*").fetchall() == [(len(rows),)]
+
+
+def test_frames_of_pandas(cluster):
+    client = tidegate.connect(cluster().address())
+    sales = pd.DataFrame({"shop": ["a", "a"], "n": [1, 2]})
+    by_year = sales.groupby(["shop", pd.Series([2025, 2026]).values]).sum()
+    for data, error in [
+        (by_year, "level 1 of the frame's index.* has no name"),
+        (sales.groupby("shop").agg({"shop": "count"}), "index 'shop'.* other values"),
+        (sales["n"], r"to_frame\(\)"),
+        (sales.assign(bin=pd.cut(sales["n"], 2)), r"column 'bin'.* astype\(str\)"),
+    ]:
+        with pytest.raises((ValueError, TypeError), match=error):
+            client.load("d.t", data, create=True)
+    client.load("d.t", by_year.rename_axis(["shop", "year"]), create=True)
+    assert sorted(client.read("d.t")["year"].to_pylist()) == [2025, 2026]
+    for price in "10.25", "12345.50":
+        client.load("d.prices", pd.DataFrame({"price": [Decimal(price)]}), create=True)
+    assert client.read("d.prices").schema.types == [pa.decimal128(38, 2)]
 
 
 def test_an_interrupted_read_fails_in_each_library(cluster):

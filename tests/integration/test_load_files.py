@@ -563,6 +563,9 @@ def test_running_again(tool):
     tide.run("tidegate", "txn", "begin", "-Dd", "--label", "left_open")
     for expected in "Loaded", "Already used: label left_open":
         assert expected in tool.load("t", "k\n1\n", "--create", "-lleft_open")
+    tool.c.sql("TRUNCATE TABLE d.t")
+    assert "or its rows have been removed" in tool.load("t", "k\n1\n", "-lleft_open")
+    assert tool.rows("t") == []
     assert "the same table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
 
 

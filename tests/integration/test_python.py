@@ -102,6 +102,36 @@ def test_label(client, t):
     assert keys(client, t) == []
 
 
+def test_label_after_a_truncation(client, t):
+    """A late retry must not bring rows back."""
+    client.load(t, frame(1), label="truncated")
+    client.sql(f"TRUNCATE TABLE {t}")
+    again = client.load(t, frame(1), label="truncated")
+    assert repr(again) == "LoadResult(label='truncated', rows=1, version=1, repeated=True)"
+    assert keys(client, t) == []
+
+
+@pytest.mark.parametrize("state", ["RUNNING", "PRECOMMITTED"])
+def test_label_of_an_unfinished_transaction(c, client, t, state):
+    with client.transaction("d") as txn, tidegate.connect(c.address(), retry_for=0) as other:
+        txn.load(t, frame(1))
+        if state == "PRECOMMITTED":
+            txn.precommit()
+        advice = f"is {state}; .* run: tidegate txn abort --db d --txn {txn.id}$"
+        with pytest.raises(tidegate.UnavailableError, match=advice):
+            other.load(t, frame(1), label=txn.label)
+
+
+def test_check_of_the_wrong_table(c, client, t):
+    other = new_table(c)
+    with pytest.raises(tidegate.RequestError, match="would not see"):
+        with client.transaction("d") as txn:
+            txn.load(t, frame(-1))
+            txn.precommit()
+            txn.sql(f"SELECT * FROM {other} WHERE k < 0")
+    assert keys(client, t) == []
+
+
 def test_loads_are_exact_unless_allowed_otherwise(c, client):
     t = new_table(c, "k INT, d DECIMAL(9,2)")
     rounded, unknown = {"k": [1], "d": [0.1 + 0.2]}, {"k": [2], "d": [1], "coupon": ["x"]}
@@ -228,9 +258,39 @@ def test_transaction_with_a_committed_label(client, c, t):
     assert [keys(client, table) for table in (t, other, unrelated)] == [[1, 2, 4, 5], [3], []]
 
 
-def test_create_needs_a_column(client):
-    with pytest.raises(ValueError, match="the input has no columns"):
-        client.load("d.no_columns", pa.table({}), create=True)
+@pytest.mark.parametrize(
+    "columns, key, error",
+    [
+        ({}, None, "the input has no columns"),
+        ({"a": [1], "A": [2]}, None, "columns 'a' and 'A' have the same name"),
+        ({"a": [0.5]}, "a", "key column 'a' has the type double"),
+        ({"a": pa.DictionaryArray.from_arrays([0], [{"left": 1}])}, None, "categorical of nested"),
+    ],
+)
+def test_create_refuses_before_it_creates(client, columns, key, error):
+    with pytest.raises((ValueError, TypeError), match=error):
+        client.load("d.refused", pa.table(columns), create=True, key=key)
+    assert client.sql("SHOW TABLES FROM d LIKE 'refused'").num_rows == 0
+
+
+def test_failed_load_reports_its_new_table(client):
+    data = {"t": pa.array([1], pa.timestamp("ns"))}
+    with pytest.raises(tidegate.RequestError, match="created table d.left, .* TABLE `d`.`left`$"):
+        client.load("d.left", data, create=True)
+    with pytest.raises(tidegate.RequestError) as error:
+        client.load("d.left", data, create=True)
+    assert "DROP" not in str(error.value)
+    with pytest.raises(tidegate.RequestError, match="created table d.left2"):
+        client.transaction("d").load("left2", data, create=True)
+
+
+def test_only_inferred_decimals_are_widened(c, client):
+    small, large = Decimal("1.25"), Decimal("12345.50")
+    declared = pa.array([small], pa.decimal128(4, 2))
+    for value in small, large:
+        client.load("d.wide", {"d": [value], "a": [[{"x": value}]], "e": declared}, create=True)
+    assert client.read("d.wide").schema.types[::2] == [pa.decimal128(38, 2), declared.type]
+    assert client.load(new_table(c, "d DECIMAL(3,2)"), {"d": [small]}).rows == 1
 
 
 def test_producer_name_of_another_table(c, client, t):

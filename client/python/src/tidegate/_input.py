@@ -15,6 +15,7 @@ from typing import Any, Protocol, TypeAlias
 
 import pyarrow as pa
 
+from ._schema import DECIMAL_DIGITS_MAX
 from .errors import InputConsumedError
 
 CHUNK_BYTES = 256 << 10  # malloc would map larger buffers afresh each time, which doubles the cost
@@ -202,17 +203,55 @@ def _is_in_memory(data: object) -> bool:
 
 def _as_table(frame: Any) -> pa.Table:
     if _is_dataframe(frame, "pandas"):
-        # An index with a name is data, and one of integers without a name only numbers the rows.
-        for level in map(frame.index.get_level_values, range(frame.index.nlevels)):
-            if level.name is None and len(level) > 0 and level.dtype.kind not in "iu":
-                raise ValueError(
-                    f"could not load the frame's index of type {level.dtype}, because it has no "
-                    "name; name it with rename_axis(), or discard it with reset_index(drop=True)"
-                )
-        levels = [name for name in frame.index.names if name is not None and name not in frame]
-        flat = frame.reset_index(level=levels) if levels else frame
-        return pa.Table.from_pandas(flat, preserve_index=False)
-    return frame if isinstance(frame, pa.Table) else pa.table(frame)
+        frame = _index_as_columns(frame)
+        table = pa.Table.from_pandas(frame, preserve_index=False)
+        columns = (column for _, column in frame.items())
+    elif isinstance(frame, Mapping):
+        table, columns = pa.table(frame), frame.values()
+    else:
+        return frame if isinstance(frame, pa.Table) else pa.table(frame)
+    # The precision of Python's decimals is that of this batch, which the next may exceed.
+    for i, (field, column) in enumerate(zip(table.schema, columns)):
+        is_inferred = isinstance(column, Sequence) or str(getattr(column, "dtype", "")) == "object"
+        if is_inferred and (widened := _with_widest_decimals(field)) != field:
+            table = table.set_column(i, widened, table[i].cast(widened.type))
+    return table
+
+
+def _index_as_columns(frame: Any) -> Any:
+    """Returns a frame of pandas with its index among the columns, unless the index numbers the rows."""
+    index, names = frame.index, []
+    for i, name in enumerate(index.names):
+        level = index.get_level_values(i)
+        is_row_number = index.nlevels == 1 and level.dtype.kind in "iu"
+        if name is None and len(level) > 0 and not is_row_number:
+            raise ValueError(
+                f"could not load level {i} of the frame's index, of type {level.dtype}, because it "
+                "has no name; name it with rename_axis(), make it a column with reset_index(), or "
+                f"discard it with reset_index(level={i}, drop=True)"
+            )
+        if name is None:
+            continue
+        if name not in frame:
+            names.append(name)
+        elif not level.equals(sys.modules["pandas"].Index(frame[name])):
+            raise ValueError(
+                f"could not load the frame's index {name!r}, because a column of that name has "
+                f"other values; rename one of them, or discard the index with "
+                f"reset_index(level={i}, drop=True)"
+            )
+    return frame.reset_index(level=names) if names else frame
+
+
+def _with_widest_decimals(field: pa.Field) -> pa.Field:
+    kind = field.type
+    if pa.types.is_decimal128(kind):
+        kind = pa.decimal128(DECIMAL_DIGITS_MAX, kind.scale)
+    elif pa.types.is_list(kind):
+        kind = pa.list_(_with_widest_decimals(kind.value_field))
+    elif pa.types.is_struct(kind):
+        kind = pa.struct(map(_with_widest_decimals, kind))
+    return field.with_type(kind)
 
 
 def _batches(data: Any) -> Iterator[pa.RecordBatch]:
@@ -221,6 +260,8 @@ def _batches(data: Any) -> Iterator[pa.RecordBatch]:
         _mark_started(data)
     if _is_instance(data, "duckdb", "DuckDBPyRelation"):
         data = data.project("*")  # after fetchone(), the relation itself lacks its first rows
+    if _is_instance(data, "pandas", "Series") or _is_instance(data, "polars", "Series"):
+        raise TypeError("could not load a Series; make it a frame with to_frame()")
     if isinstance(data, pa.RecordBatch):
         yield data
     elif _is_frame(data) or isinstance(data, Mapping):

@@ -2,8 +2,9 @@
 """Loads. Every attempt has the same label, so the server stores at most one of them."""
 
 import contextlib
+import re
 import uuid
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Literal, TypeAlias
 
 from ._http import Transient, Transport, expect, route
@@ -16,6 +17,8 @@ Exact: TypeAlias = bool | Literal["allow_rounding"]
 
 RESERVED_OPTIONS = {"format", "group_commit", "label", "two_phase_commit", "txn_id"}
 FILTERING_OPTIONS = {"max_filter_ratio", "partitions", "where"}
+# Doris's protocol names the transaction that has a label only in this message.
+LABEL_IN_USE = re.compile(r"relate to txn \[(\d+)\], status \[(PREPARE|PRECOMMITTED)\]")
 
 
 @dataclass(frozen=True)
@@ -28,13 +31,22 @@ class LoadResult:
     version: int | None
     """The table's version that the load made. None within a transaction."""
     repeated: bool
-    """Whether an earlier call or attempt with this label had already stored the rows."""
-    response: dict[str, Any]
+    """Whether an earlier call or attempt with this label had already committed. `rows` and `version`
+    then describe that commit, even if a TRUNCATE, an overwrite or a DELETE has removed its rows."""
+    response: dict[str, Any] = field(repr=False)
     """The server's response, with the fields of a Stream Load."""
 
 
 def new_label() -> str:
     return f"python-{uuid.uuid4()}"
+
+
+def label_in_use(db: str, txn_id: str, state: str) -> Transient:
+    return Transient(
+        f"transaction {txn_id} has the label, and is {state}; if its client has stopped, run: "
+        f"tidegate txn abort --db {db} --txn {txn_id}",
+        may_have_applied=False,
+    )
 
 
 class Load:
@@ -80,6 +92,9 @@ class Load:
                 body = self.source.body(progress.update)
                 return expect(self._http.send("POST", target, body=body), "Status")
             except Transient as failure:
+                if (holder := LABEL_IN_USE.search(str(failure))) and not failure.may_have_applied:
+                    state = "RUNNING" if holder[2] == "PREPARE" else holder[2]
+                    raise label_in_use(self.name.db, holder[1], state) from None
                 failure.may_have_applied &= self.source.is_exhausted
                 raise
             except InputFailure as failure:

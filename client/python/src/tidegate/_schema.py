@@ -17,7 +17,8 @@ DECIMAL_DIGITS_MAX = 38
 FRACTION_DIGITS = {"s": 0, "ms": 3, "us": 6, "ns": 6}
 VARBINARY = "VARBINARY(1048576)"
 KEY_TYPES = {"STRING": "VARCHAR(65533)", VARBINARY: "VARBINARY(65533)"}
-NO_SORT_KEYS = ("FLOAT", "DOUBLE", "STRING", "VARBINARY", "ARRAY", "MAP", "STRUCT")
+NO_KEYS = ("FLOAT", "DOUBLE", "ARRAY", "MAP", "STRUCT")
+NO_SORT_KEYS = (*NO_KEYS, "STRING", "VARBINARY")
 # `tidegate load` refuses a CSV file without a header for a table that has this comment.
 REORDERED = "Created by tidegate load, which moved the key to the front"
 # A zone with daylight saving time could not store every instant.
@@ -74,6 +75,7 @@ def create_statement(
             f"could not create table {name}: the input has no columns; pass a frame that has them, "
             "even if it has no rows"
         )
+    _check_distinct(name, schema.names)
     properties = [MERGE_ON_WRITE] if is_partial else []
     if any(map(_has_instants, schema.types)):
         properties.append(IN_UTC)
@@ -87,6 +89,12 @@ def create_statement(
             if types.is_null(field.type) or not columns[i].startswith(NO_SORT_KEYS)
         ][:1]
     for i in keys:
+        if columns[i].startswith(NO_KEYS):
+            raise ValueError(
+                f"could not create table {name}: key column {schema.names[i]!r} has the type "
+                f"{schema.types[i]}, which no key can have; cast it, as to an integer or a string, "
+                "or choose another key"
+            )
         columns[i] = KEY_TYPES.get(columns[i], columns[i])
     order = keys + [i for i in range(len(schema)) if i not in keys]
     names = [identifier(column) for column in schema.names]
@@ -98,6 +106,18 @@ def create_statement(
         + ("" if key else " DISTRIBUTED BY RANDOM")
         + (f" PROPERTIES ({', '.join(properties)})" if properties else "")
     )
+
+
+def _check_distinct(name: TableName, columns: Sequence[str]) -> None:
+    seen: dict[bytes, str] = {}
+    for column in columns:
+        folded = column.encode().lower()  # only ASCII letters, as in the server
+        if folded in seen:
+            raise ValueError(
+                f"could not create table {name}: columns {seen[folded]!r} and {column!r} have the "
+                "same name, because case is ignored; rename one of them"
+            )
+        seen[folded] = column
 
 
 def _is_row_number(field: pa.Field) -> bool:
@@ -129,6 +149,11 @@ def _column_type(kind: pa.DataType, column: str, is_element: bool = False) -> st
     def element(child: pa.DataType) -> str:
         return _column_type(child, column, is_element=True)
 
+    if types.is_dictionary(kind) and types.is_nested(_stored_as(kind)):
+        raise TypeError(
+            f"column {column!r} has the type {kind}, a categorical of nested values, which cannot "
+            "be loaded; cast or drop it, as with astype(str) in pandas"
+        )
     kind = _stored_as(kind)
     if types.is_boolean(kind):
         return "BOOLEAN"

@@ -1,16 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs SQL statements, and creates the table of a load."""
 
+import contextlib
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import pyarrow as pa
 
 from ._http import Transient, Transport, open_envelope, route
 from ._schema import TableName, create_statement, identifier, result_table
-from .errors import OutcomeUnknownError, RequestError
+from .errors import Error, OutcomeUnknownError, RequestError
 
 READS_ONLY = re.compile(r"[\s(]*(SELECT|SHOW|DESC|DESCRIBE|EXPLAIN)\b", re.IGNORECASE)
 
@@ -42,16 +43,17 @@ def ensure_table(
     create: bool,
     key: str | Sequence[str] | None,
     is_partial: bool = False,
-) -> None:
+) -> bool:
     """With `create`, makes the table and its database if they are missing. With `key`, checks that
-    it is the table's unique key."""
+    it is the table's unique key. Returns whether the table was missing."""
     if not create and not key:
-        return
+        return False
     columns = key.split(",") if isinstance(key, str) else list(key or ())
 
     def describe() -> Any:
         return http.retry(f"describe {name}").run(lambda: http.call("GET", route(*name, "_schema")))
 
+    was_missing = False
     try:
         table = describe()
     except RequestError as error:
@@ -63,9 +65,30 @@ def ensure_table(
         for statement in statements:
             execute(http, statement, None, is_idempotent=True)
         table = describe()  # another client may have been first
+        was_missing = True
     actual = {c["name"].lower() for c in table["properties"] if not c["aggregation_type"]}
     if columns and (table["keysType"], actual) != ("UNIQUE_KEYS", {c.lower() for c in columns}):
         raise RequestError(
             f"table {name} exists, but its unique key is not ({', '.join(columns)}); "
             "omit key, or load into another table"
         )
+    return was_missing
+
+
+@contextlib.contextmanager
+def reporting_new_table(name: TableName, is_new: bool) -> Iterator[None]:
+    """Adds to the error of a load that its new table stays. Dropping the table here could destroy
+    rows that another client has loaded meanwhile."""
+    try:
+        yield
+    except Exception as error:
+        if is_new and not isinstance(error, OutcomeUnknownError):
+            note = (
+                f"this call created table {name}, which stays; to create it with other columns, "
+                f"check that nobody else has loaded it, and run: DROP TABLE {name.sql}"
+            )
+            if isinstance(error, Error):
+                error.args = (f"{error}; {note}",)
+            else:
+                error.add_note(note)
+        raise

@@ -98,6 +98,7 @@ class Client:
                 but can be retried only within its first 64 MiB. To retry a larger one, pass a
                 function that builds a new one at each call.
             label: Names the batch, so that a later call with the same label stores nothing.
+                Values are not compared, so a corrected batch needs a new label.
             create: Creates the table and its database if they are missing.
             key: The columns of the table's unique key. A new table without one keeps every row.
             exact: With True, the load fails unless each value and column is stored as given.
@@ -113,8 +114,10 @@ class Client:
         If `data` itself raises an exception, the load stores nothing and passes it on.
         """
         load = Load(self._http, TableName.parse(table), Input(data), exact, progress, options)
-        _sql.ensure_table(self._http, load.name, load.source.schema, create, key, load.is_partial)
-        return load.commit(label)
+        schema = load.source.schema
+        is_new = _sql.ensure_table(self._http, load.name, schema, create, key, load.is_partial)
+        with _sql.reporting_new_table(load.name, is_new):
+            return load.commit(label)
 
     def transaction(
         self, db: str, *, label: str | None = None, timeout: int = 3600, if_unchanged: bool = False

@@ -20,7 +20,7 @@ import pyarrow as pa
 from . import _read, _sql
 from ._http import Retry, Transient, Transport, error_message, expect, log, refusal, route
 from ._input import KEPT_BYTES_MAX, Data, Input
-from ._load import Exact, Load, LoadResult, load_result, new_label
+from ._load import Exact, Load, LoadResult, label_in_use, load_result, new_label
 from ._schema import TableName
 from .errors import AlreadyCommittedError, Error, InputConsumedError, RequestError
 
@@ -97,10 +97,12 @@ class Transaction:
             kept = sum(load.source.kept_bytes for load in self._loads)
             source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept)
             load = Load(self._http, name, source, exact, progress, options)
-            if not self._is_repeated:
-                _sql.ensure_table(self._http, name, source.schema, create, key, load.is_partial)
+            is_new = not self._is_repeated and _sql.ensure_table(
+                self._http, name, source.schema, create, key, load.is_partial
+            )
             self._loads.append(load)
-            response = self._http.retry(f"load {name}").run(self._send_loads)
+            with _sql.reporting_new_table(name, is_new):
+                response = self._http.retry(f"load {name}").run(self._send_loads)
             source.detach()
             if self._is_repeated:
                 return LoadResult(self.label, source.count_rows(), None, True, response)
@@ -133,7 +135,7 @@ class Transaction:
         """Runs a SELECT on the tables as they would be if the precommitted transaction committed now.
 
         Tables that the transaction does not load are read as committed. A query that names only
-        such tables succeeds without seeing any row of the transaction.
+        such tables raises RequestError, because it would see no row of the transaction.
         """
         return _sql.execute(
             self._http, query, self.db, is_idempotent=True, **self._own_rows(options)
@@ -206,11 +208,7 @@ class Transaction:
         if existing == "RUNNING" and self._may_have_begun:
             with contextlib.suppress(RequestError):  # it has ended meanwhile
                 self._http.call("POST", route(self.db, "_cancel", label=self.label))
-        raise Transient(
-            f"transaction {response['txn_id']} has the label, and is {existing}; if its client has "
-            f"stopped, run: tidegate txn abort --db {self.db} --txn {response['txn_id']}",
-            may_have_applied=False,
-        )
+        raise label_in_use(self.db, response["txn_id"], existing)
 
     def _send_loads(self) -> dict[str, Any]:
         """Sends the loads that the server's transaction lacks, and returns the last response."""
