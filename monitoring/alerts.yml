@@ -371,16 +371,18 @@ groups:
           summary: An error cancelled a load job in the last hour.
           runbook: docs/operate/monitoring.md#tidegateloadjobfailed
 
+      # In the next two rules the count is a label, so that an alert which is already firing or silenced
+      # does not hide a further writer or table.
       - alert: TidegateWriterOverdue
-        expr: max by (cluster) (tidegate_writers_overdue) > 0
+        expr: count_values by (cluster) ("writers", max by (cluster) (tidegate_writers_overdue) > 0)
         for: 15s
-        labels: {severity: warning}
+        labels: {severity: critical}
         annotations:
-          summary: A mirror or another writer has missed its deadline, so its tables may be stale.
+          summary: A mirror or another writer has missed its deadline, so its tables may be stale and its source may fill its disk.
           runbook: docs/operate/monitoring.md#tidegatewriteroverdue
 
       - alert: TidegateTablesStopped
-        expr: max by (cluster) (tidegate_tables_stopped) > 0
+        expr: count_values by (cluster) ("tables", max by (cluster) (tidegate_tables_stopped) > 0)
         for: 15s
         labels: {severity: warning}
         annotations:

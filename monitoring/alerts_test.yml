@@ -533,24 +533,26 @@ tests:
   - interval: 1m
     input_series:
       - series: tidegate_writers_overdue{cluster="bad"}
-        values: 1+0x60
+        values: 1+0x29 2+0x30
       - series: tidegate_writers_overdue{cluster="good"}
         values: 0+0x60
     promql_expr_test:
-      - expr: sum by (cluster) (ALERTS{alertname="TidegateWriterOverdue", alertstate="firing"})
-        eval_time: 1m
-        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+      # A second one raises a new alert.
+      - expr: sum by (cluster, writers) (ALERTS{alertname="TidegateWriterOverdue", alertstate="firing"})
+        eval_time: 31m
+        exp_samples: [{labels: '{cluster="bad", writers="2"}', value: 1}]
 
   - interval: 1m
     input_series:
       - series: tidegate_tables_stopped{cluster="bad"}
-        values: 1+0x60
+        values: 1+0x29 2+0x30
       - series: tidegate_tables_stopped{cluster="good"}
         values: 0+0x60
     promql_expr_test:
-      - expr: sum by (cluster) (ALERTS{alertname="TidegateTablesStopped", alertstate="firing"})
-        eval_time: 1m
-        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+      # A second one raises a new alert.
+      - expr: sum by (cluster, tables) (ALERTS{alertname="TidegateTablesStopped", alertstate="firing"})
+        eval_time: 31m
+        exp_samples: [{labels: '{cluster="bad", tables="2"}', value: 1}]
 
   - interval: 1m
     input_series:

@@ -609,7 +609,7 @@ static int parse_command(int argc, char **argv, struct command *command)
         {"verify", 0, CLI_BOOL, &command->verify, 0, NULL,
          "compare both sides at one position, and exit"},
         {"drop", 0, CLI_BOOL, &command->drop, 0, NULL,
-         "remove the slot and the publication, and exit"},
+         "remove the slot and, if the role may, the publication; then exit"},
         {"tables", 0, CLI_TEXT, &command->settings[SETTING_TABLES], 0, "LIST",
          "comma-separated [SCHEMA.]TABLE or SCHEMA.*; -ENTRY excludes (default *)"},
         {"retry", 0, CLI_TEXT, &command->retry, 0, "LIST",

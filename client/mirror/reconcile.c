@@ -122,6 +122,7 @@ static bool has_next_name(const struct mirror *m, const struct mirror_table *tab
 static void take_next_name(struct mirror *m, struct mirror_table *table)
 {
     stop_classify(m, table, STEP_STATEMENT, 0);
+    log_info("mirror", "renamed table %s to %s", table->name, table->next_name);
     memcpy(table->name, table->next_name, sizeof table->name);
     table->is_leaving = false;
     table->is_unsaved = true;

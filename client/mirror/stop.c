@@ -93,6 +93,32 @@ bool stop_skip(const struct mirror *m, struct mirror_table *table, const char *r
     return is_logged;
 }
 
+/* Writes why a table needs the commands of LISTED_COMMANDS, followed by the commands. */
+static void explain_commands(const char *commands, char reason[TG_ERRMSG_MAX])
+{
+    static const struct {
+        const char *command, *cause;
+    } causes[] = {
+        {" ADD TABLE ONLY ", "it is not published, or only in part"},
+        {" SET (publish_via_partition_root)", "it is not published under its own name"},
+        {"GRANT USAGE ON SCHEMA ", "the role lacks USAGE on its schema"},
+        {"GRANT SELECT ON ", "the role lacks SELECT on it"},
+        {" BYPASSRLS", "row security applies to the role"},
+    };
+    struct buf text = BUF_INIT;
+
+    for (size_t i = 0; i < sizeof causes / sizeof causes[0]; i++)
+        if (strstr(commands, causes[i].command) != NULL)
+            buf_printf(&text, "%s; ", causes[i].cause);
+    buf_printf(&text, "as a superuser, run ");
+    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+    /* A truncated command could do something else. */
+    const bool fits = text.len + strlen(commands) < TG_ERRMSG_MAX;
+    snprintf(reason, TG_ERRMSG_MAX, "%s%s", text.data,
+             fits ? commands : "the commands that the mirror has printed");
+    buf_close(&text);
+}
+
 bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *list, int row)
 {
     const char *commands = PQgetvalue(list, row, LISTED_COMMANDS);
@@ -102,12 +128,7 @@ bool stop_admits(struct mirror *m, struct mirror_table *table, const PGresult *l
     if (!PQgetisnull(list, row, LISTED_OBSTACLE)) {
         stop_skip(m, table, PQgetvalue(list, row, LISTED_OBSTACLE));
     } else if (commands[0] != '\0') {
-        /* A truncated command could do something else. */
-        const bool fits = strlen(commands) < sizeof reason - 64;
-
-        snprintf(reason, sizeof reason,
-                 "it is unreadable or not fully published; as a superuser, run %s",
-                 fits ? commands : "the commands that the mirror has printed");
+        explain_commands(commands, reason);
         m->has_new_commands |= stop_skip(m, table, reason);
     } else if (table->failed_hash == table->listed_hash) {
         stop_skip(m, table, table->reason);

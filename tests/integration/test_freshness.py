@@ -52,7 +52,8 @@ def test_life_of_a_declaration(cluster):
     wait_problems(c, writer_overdue={"t"}, **listed)
     declare(c, within_s=9000)
     wait_problems(c, **listed)
-    assert "tidegate clear-writer d.t" in json.dumps(c.status("/api/status"))
+    status = json.dumps(c.status("/api/status"))
+    assert "tidegate clear-writer d.t" in status and "reason FROM d._mirror" in status
     declare(c, incomplete=[{"table": "a\x1b[2J\nb"}])
     wait_problems(c, tables_incomplete={"a [2J b"})
     assert "removed" in tide.run("tidegate", "clear-writer", "d.t", "--url", c.address())

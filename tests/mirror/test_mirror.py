@@ -473,6 +473,7 @@ def test_rename_and_drop_wait_for_the_backlog(m):
     assert lags[0] > 0 and 0 < lags[1] <= lags[2]
     assert m.states() == {None: "altering", "big": "current", "t": "altering", "p": "altering"}
     assert m.sync() == {"t"}
+    assert "renamed table t to u" in m.log()
     assert set(m.states().values()) == {"current"}
 
 

@@ -37,6 +37,7 @@ def run_reason(m, table):
     [[state, reason]] = m.target(f"SELECT state, reason FROM _mirror WHERE name = '{table}'")
     assert state == "skipped"
     m.source(*re.findall("ALTER PUBLICATION [^;]*", reason))
+    return reason
 
 
 def test_printed_publication_and_later_statements(m):
@@ -45,7 +46,7 @@ def test_printed_publication_and_later_statements(m):
     m.source("UPDATE bare SET k = 2", "DROP TABLE bare")
     assert m.sync() == {"t", "p"}
     m.source(WRITE, "UPDATE p SET k = 2", TABLE("new"))
-    run_reason(m, "new")
+    assert run_reason(m, "new").startswith("it is not published, or only in part; as a superuser")
     assert m.sync() == {"new"}
     m.source("ALTER TABLE t DROP CONSTRAINT t_pkey")
     run_reason(m, "t")

@@ -256,7 +256,7 @@ PROBLEM(writer_overdue, WARNING, 0, "TidegateWriterOverdue",
     "monitoring.md#tidegatewriteroverdue")
 PROBLEM(tables_stopped, WARNING, 0, "TidegateTablesStopped",
     "Their writers have stopped updating these tables, which are stale or missing until someone acts.",
-    "Correct the cause; the writer's log has the details. Only if the writer is gone for good: `tidegate clear-writer {db}.{name}`",
+    "For a mirror, `SELECT name, reason FROM {db}._mirror WHERE state = 'skipped'` has each cause and its remedy. For another writer, read its log.",
     "monitoring.md#tidegatetablesstopped")
 PROBLEM(tables_incomplete, WARNING, 0, "TidegateTablesIncomplete",
     "Their writers are still loading or changing these tables, which are stale or missing until then.",

@@ -414,8 +414,11 @@ static void collect_freshness(struct status_source *source, const struct catalog
         if (freshness_is_overdue(freshness, elapsed_ms)) {
             const uint64_t minutes = seconds_since(freshness->due_ms, elapsed_ms) / 60;
 
-            (void)snprintf(detail, sizeof detail, "due %" PRIu64 " h %" PRIu64 " min ago",
-                           minutes / 60, minutes % 60);
+            if (minutes == 0)
+                (void)snprintf(detail, sizeof detail, "due less than a minute ago");
+            else
+                (void)snprintf(detail, sizeof detail, "due %" PRIu64 " h %" PRIu64 " min ago",
+                               minutes / 60, minutes % 60);
             add_object(source, catalog, table->db, table, NULL,
                        (struct object_facts){.is_writer_overdue = true, .detail = detail});
         }
