@@ -238,7 +238,10 @@ def test_table_equals_source(p):
     p.check(job)
     counts = job.show()["Statistic"]
     assert (counts["errorRows"], counts["changedValues"], counts["unknownFields"]) == (0, 0, 0)
-    assert reports(p.c) == {}
+    tide.wait_until("the status has the new columns", lambda: "unfilled_columns" in reports(p.c))
+    job.control("PAUSE")
+    job.resume_with(dismiss="unfilled_columns")
+    wait_reports(p.c, {})
 
     p.worker.kill()
     p.execute("DELETE FROM t WHERE k < 3")
