@@ -6,6 +6,7 @@
 
 #include "coordinator/leader/status/status_source.h"
 #include "coordinator/machine/state/move.h"
+#include "coordinator/machine/state/rebucket.h"
 #include "coordinator/machine/state/replica.h"
 #include "participant/storage/store/rowset_reader.h"
 #include "tests/sim/sim_coordinator.h"
@@ -175,6 +176,22 @@ static bool lacks_copies(const struct catalog *catalog, const struct txn_load *l
     return false;
 }
 
+/* The node's replicas that the open transaction of a rebucketing needs. That transaction may itself wait
+ * for a precommit, until REBUCKET_ABANDONED_MS, which is longer than a run. */
+static uint32_t count_rebucketing_replicas(const struct state *state, node_id node)
+{
+    uint32_t count = 0;
+
+    for (const struct tablet *t = state->catalog.tablets; t != NULL; t = t->hh.next) {
+        const int slot = t->table->purged ? -1 : tablet_slot(t, node);
+        const struct txn *blocker = slot >= 0 ? move_blocker(state, t, (unsigned)slot) : NULL;
+
+        count += blocker != NULL && rebucket_owns(blocker) &&
+                 rebucket_waits_for(state, t->table, state->elapsed_ms) != NULL;
+    }
+    return count;
+}
+
 const char *sim_check_precommit_waits(const struct sim_net *net)
 {
     const struct sim_coordinator *leader = sim_coordinator_leader(net->coordinators);
@@ -186,9 +203,12 @@ const char *sim_check_precommit_waits(const struct sim_net *net)
         for (uint32_t i = 0; txn->state == TXN_PRECOMMITTED && i < txn->load_count; i++)
             if (lacks_copies(&state->catalog, &txn->loads[i]))
                 return "a replica lacks precommitted rows";
-    for (uint32_t i = 0; i < state->participants.count; i++)
+    for (uint32_t i = 0; i < state->participants.count; i++) {
+        const node_id node = state->participants.list[i].node;
+
         if (state->participants.list[i].decommissioning &&
-            move_replica_count(state, state->participants.list[i].node) > 0)
+            move_replica_count(state, node) > count_rebucketing_replicas(state, node))
             return "a participant is not drained";
+    }
     return catalog_repairs_left(&state->catalog) > 0 ? "replicas still lag" : NULL;
 }
