@@ -814,6 +814,14 @@ static bool follows_gap(const struct job_cursor *cursor)
            (cursor->offset < 0 || cursor->offset > cursor->floor.offset);
 }
 
+/* Whether a batch of one partition has an event before its snapshot. A lower timestamp alone does not show
+ * that, since timestamps may fall with the offset. */
+static bool has_event_before_snapshot(const struct job_batch *batch)
+{
+    return message_summary_has_new_snapshot(&batch->summary) &&
+           batch->summary.snapshot.offset > batch->ranges[0].from;
+}
+
 /* Whether the job may have skipped earlier events of the batch's snapshot.
  *
  * A job with sequence values merges its partitions until each has delivered a message. So it meets
@@ -823,7 +831,7 @@ static bool may_enter_snapshot_midway(const struct job *job, const struct job_ba
 {
     bool has_sequence = false, has_gap = false;
 
-    if (job->cursor_count == 1 && message_summary_has_new_snapshot(&batch->summary))
+    if (job->cursor_count == 1 && has_event_before_snapshot(batch))
         return false;
     for (uint32_t i = 0; i < batch->range_count; i++)
         has_sequence |= batch->ranges[i].sequence != 0;

@@ -202,6 +202,30 @@ static void test_first_snapshot_of_a_table_with_rows(void **state)
     }
 }
 
+/* The batch begins within a snapshot, and the timestamp of its second event is the lower one. */
+static void test_later_event_does_not_precede_a_snapshot(void **state)
+{
+    (void)state;
+    const char *statements[] = {SEQUENCED KAFKA(FIRST_ONLY), CREATE ENVELOPE KAFKA(FIRST_ONLY)};
+
+    create_sequenced_table();
+    for (size_t i = 0; i < 2; i++) {
+        sql(statements[i]);
+        read_event(0, 5, 0);
+        alter_source("'kafka_partitions' = '0', 'kafka_offsets' = '5'");
+        struct job_range range = job_range_at(job_find_cursor(job(), 0));
+        struct job_batch batch = {
+            .job = job()->id, .generation = job()->generation, .range_count = 1, .ranges = &range};
+
+        message_summary_add_event(&batch.summary, 20, range.to++, 1);
+        message_summary_add_event(&batch.summary, 10, range.to++, 0);
+        range.sequence = i == 0 ? 20 : 0;
+        job_add_batch(fake_consensus_state(f.scene.fake), &batch, 0);
+        assert_false(knows_snapshot_start());
+        sql("STOP ROUTINE LOAD FOR j");
+    }
+}
+
 static void test_offset_of_a_snapshot_belongs_to_one_log(void **state)
 {
     (void)state;
@@ -268,6 +292,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_offset_of_a_snapshot_belongs_to_one_log, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_first_snapshot_of_a_table_with_rows, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_later_event_does_not_precede_a_snapshot, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_level_3_gets_no_new_field, setup, teardown),
         cmocka_unit_test_setup_teardown(test_syntax_of_metadata, setup, teardown),
     };
