@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rules for a field that fills a VARBINARY column, in the formats that have binary values of their own:
- * Arrow and Avro. Their readers pass such a field on in the text form of type_binary.h. Pure. */
+ * Arrow, Avro and the keys of Kafka. Their readers pass such a field on in the text form of type_binary.h. Pure. */
 #ifndef TG_FORMATS_CONVERT_BINARY_FIELD_H
 #define TG_FORMATS_CONVERT_BINARY_FIELD_H
 

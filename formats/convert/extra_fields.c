@@ -10,6 +10,7 @@
 #include "common/base/utf8.h"
 #include "common/types/type_binary.h"
 #include "formats/convert/avro_message.h"
+#include "formats/convert/binary_field.h"
 #include "formats/text/frame.h"
 
 void extra_fields_close(struct extra_fields *fields)
@@ -17,6 +18,7 @@ void extra_fields_close(struct extra_fields *fields)
     buf_close(&fields->text);
     buf_close(&fields->bounds);
     buf_close(&fields->literals);
+    buf_close(&fields->bad_keys);
 }
 
 static void begin_values(struct extra_fields *fields, uint32_t stride)
@@ -24,6 +26,7 @@ static void begin_values(struct extra_fields *fields, uint32_t stride)
     buf_clear(&fields->text);
     buf_clear(&fields->bounds);
     buf_clear(&fields->literals);
+    buf_clear(&fields->bad_keys);
     fields->stride = stride;
 }
 
@@ -33,8 +36,10 @@ static int end_values(struct extra_fields *fields)
     static const char padding[64];
 
     buf_append(&fields->text, padding, sizeof padding);
-    return fields->text.err == 0 && fields->bounds.err == 0 && fields->literals.err == 0 ? 0
-                                                                                         : TG_NOMEM;
+    const bool has_failed = fields->text.err != 0 || fields->bounds.err != 0 ||
+                            fields->literals.err != 0 || fields->bad_keys.err != 0;
+
+    return has_failed ? TG_NOMEM : 0;
 }
 
 /* ---- The path of a file ---- */
@@ -82,25 +87,33 @@ int extra_fields_set_path(struct extra_fields *fields, const struct load_names *
 /* The values of one message, which all of its rows share. */
 struct message_values {
     uint32_t bounds[EXTRA_FIELDS_MAX + 1];
-    int literal; /* the field that holds the two characters \N, or -1 */
+    int literal;      /* the field that holds the two characters \N, or -1 */
+    bool has_bad_key; /* see extra_fields.bad_keys */
 };
 
-/* Appends a key as text, or in the text form of binary values if it is for a binary column or is not
- * UTF-8. Returns whether the result reads as NULL although it is not. */
-static bool put_key(struct slice key, bool is_binary, struct buf *out)
+enum key_result {
+    KEY_WRITTEN,
+    KEY_LITERAL, /* it reads as NULL although it is not */
+    KEY_NOT_UTF8 /* nothing was appended */
+};
+
+/* Appends a key as text, or in the text form of binary values if it is for a binary column. */
+static enum key_result put_key(struct slice key, bool is_binary, struct buf *out)
 {
-    if (is_binary || !utf8_valid(key.data, key.len)) {
+    if (is_binary) {
         binary_append_text(key, out);
-        return false;
+        return KEY_WRITTEN;
     }
+    if (!utf8_valid(key.data, key.len))
+        return KEY_NOT_UTF8;
     buf_append(out, key.data, key.len);
-    return slice_equal_str(key, "\\N");
+    return slice_equal_str(key, "\\N") ? KEY_LITERAL : KEY_WRITTEN;
 }
 
 /* Appends the JSON of an Avro key, or the content of a string or of bytes unless it is for a column of
- * documents. Returns what put_key does. */
-static bool put_avro_key(const struct avro_schemas *schemas, struct slice key,
-                         struct column_type type, struct buf *out)
+ * documents. */
+static enum key_result put_avro_key(const struct avro_schemas *schemas, struct slice key,
+                                    struct column_type type, struct buf *out)
 {
     const size_t begin = out->len;
     struct json_doc *doc = NULL;
@@ -110,27 +123,27 @@ static bool put_avro_key(const struct avro_schemas *schemas, struct slice key,
 
     TG_CHECK(err == 0 || out->err != 0);
     if (err != 0)
-        return false;
+        return KEY_WRITTEN;
     const struct slice json = slice_of(out->data + begin, out->len - begin);
     if (slice_equal_str(json, "null")) {
         out->len = begin;
         buf_append_str(out, "\\N");
-        return false;
+        return KEY_WRITTEN;
     }
     if (json.data[0] != '"' || type_is_document(type) ||
         (out->err = json_doc_parse(json.data, json.len, NULL, &doc, NULL)) != 0)
-        return false;
+        return KEY_WRITTEN;
     out->len = begin;
     struct slice text = json_value_text(json_doc_root(doc));
 
     if (decoding.has_bytes && binary_append_parsed(text, &bytes))
         text = buf_slice(&bytes);
     out->err = bytes.err;
-    const bool is_literal = put_key(text, false, out);
+    const enum key_result result = put_key(text, false, out);
 
     buf_close(&bytes);
     json_doc_close(doc);
-    return is_literal;
+    return result;
 }
 
 /* The type of the field's column. A field without one is text. */
@@ -140,12 +153,18 @@ static struct column_type type_of(const struct row_mapping *mapping, const struc
                               : (struct column_type){.kind = TYPE_STRING};
 }
 
+/* Whether a field holds the key's bytes. row_mapping_build has refused a mapping that also needs its text. */
+static bool is_binary_key(const struct row_mapping *mapping, uint32_t index)
+{
+    return mapping->fields[index].part == MESSAGE_KEY && binary_field_is_stored(mapping, index);
+}
+
 bool extra_fields_has_text_key(const struct row_mapping *mapping)
 {
     for (uint32_t i = 0; i < mapping->extra_count; i++) {
-        const struct row_field *field = &mapping->fields[mapping->field_count + i];
+        const uint32_t index = mapping->field_count + i;
 
-        if (field->part == MESSAGE_KEY && type_of(mapping, field).kind != TYPE_VARBINARY)
+        if (mapping->fields[index].part == MESSAGE_KEY && !is_binary_key(mapping, index))
             return true;
     }
     return false;
@@ -169,12 +188,15 @@ static int64_t number_of(const struct frame_header *header, enum message_part pa
     return -1;
 }
 
+/* `is_binary` has the result of is_binary_key for each extra field. */
 static void put_message(const struct row_mapping *mapping, const struct load_options *options,
-                        const uint8_t *frame, struct buf *out, struct message_values *values)
+                        const bool *is_binary, const uint8_t *frame, struct buf *out,
+                        struct message_values *values)
 {
     const struct frame_header header = frame_header_at(frame);
 
     values->literal = -1;
+    values->has_bad_key = false;
     values->bounds[0] = (uint32_t)out->len;
     for (uint32_t i = 0; i < mapping->extra_count; i++) {
         const struct row_field *field = &mapping->fields[mapping->field_count + i];
@@ -183,12 +205,13 @@ static void put_message(const struct row_mapping *mapping, const struct load_opt
         if (field->part == MESSAGE_KEY && header.has_key) {
             const struct slice key = slice_of(frame + FRAME_HEADER_BYTES, header.key_bytes);
             const struct column_type type = type_of(mapping, field);
-            const bool is_binary = type.kind == TYPE_VARBINARY;
             const bool is_avro =
-                options->avro != NULL && !is_binary && avro_message_id(key, &(int32_t){0});
+                options->avro != NULL && !is_binary[i] && avro_message_id(key, &(int32_t){0});
+            const enum key_result result = is_avro ? put_avro_key(options->avro, key, type, out)
+                                                   : put_key(key, is_binary[i], out);
 
-            if (is_avro ? put_avro_key(options->avro, key, type, out)
-                        : put_key(key, is_binary, out))
+            values->has_bad_key |= result == KEY_NOT_UTF8;
+            if (result == KEY_LITERAL)
                 values->literal = (int)(mapping->field_count + i);
         } else if (number >= 0) {
             buf_printf(out, "%" PRId64, number);
@@ -204,8 +227,11 @@ int extra_fields_set_messages(struct extra_fields *fields, const struct row_mapp
 {
     const uint8_t *frame = rows->frames;
     struct message_values values = {.literal = -1};
+    bool is_binary[EXTRA_FIELDS_MAX] = {false};
 
     TG_CHECK(mapping->extra_count <= EXTRA_FIELDS_MAX);
+    for (uint32_t i = 0; i < mapping->extra_count; i++)
+        is_binary[i] = is_binary_key(mapping, mapping->field_count + i);
     begin_values(fields, mapping->extra_count + 1);
     for (uint32_t row = 0; row < rows->rows; row++) {
         const uint8_t *previous = frame;
@@ -214,8 +240,10 @@ int extra_fields_set_messages(struct extra_fields *fields, const struct row_mapp
         while (rows->lines[row].data > frame + frame_bytes(frame))
             frame += frame_bytes(frame);
         if (row == 0 || frame != previous)
-            put_message(mapping, options, frame, &fields->text, &values);
+            put_message(mapping, options, is_binary, frame, &fields->text, &values);
         buf_append(&fields->bounds, values.bounds, fields->stride * sizeof *values.bounds);
+        if (values.has_bad_key)
+            buf_append(&fields->bad_keys, &row, sizeof row);
         if (values.literal >= 0) {
             const struct field_literal literal = {row, (uint32_t)values.literal};
 

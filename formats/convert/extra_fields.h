@@ -13,6 +13,7 @@ struct extra_fields {
     struct buf bounds;   /* of uint32_t; see extra_fields_bounds */
     uint32_t stride;     /* from the bounds of one row to the next; 0 if all rows have the same */
     struct buf literals; /* of struct field_literal, ascending by row */
+    struct buf bad_keys; /* of uint32_t: the rows that need a key as text, but it is not UTF-8 */
 };
 
 /* The value of the extra field `index` in a row is text[result[0], result[1]). */

@@ -522,6 +522,17 @@ static bool check_placeholders(struct row_converter *c, uint32_t rows, uint32_t 
     return any;
 }
 
+/* Drops the rows whose message has a key that cannot be text. Returns whether there were any. */
+static bool check_message_keys(struct row_converter *c)
+{
+    const uint32_t *rows = (const void *)c->extra.bad_keys.data;
+    const size_t count = c->extra.bad_keys.len / sizeof *rows;
+
+    for (size_t i = 0; i < count; i++)
+        drop(c, rows[i], DROP_MESSAGE_KEY, 0);
+    return count > 0;
+}
+
 /* Converts a TIMESTAMP to the table's zone, after the conditions have seen it in the load's. Drops
  * the rows that would be stored as another instant, in any mode, and returns whether there were any. */
 static bool shift_times(struct row_converter *c, const struct field_rows *rows, uint32_t index)
@@ -852,6 +863,8 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
         err = row_rules_fill(c->mapping, rows, rules_of(c));
     if (err == 0 && c->mapping->program != NULL)
         err = feed_program(c, rows);
+    if (err == 0 && rows->frames != NULL)
+        c->any_dropped = check_message_keys(c);
     /* The delete sign is stored last but converted first: the checks of other columns need it. */
     const uint32_t count = c->mapping->target_count;
     const uint32_t first = c->mapping->unique ? count - 1 : 0;

@@ -188,6 +188,10 @@ static void print_reason(const struct row_converter *c, const struct field_rows 
             "envelope: debezium, or set REPLICA IDENTITY FULL on the source table",
             target->name);
         break;
+    case DROP_MESSAGE_KEY:
+        buf_append_str(out,
+                       "the message's key is not valid UTF-8; load binary keys into a BLOB column");
+        break;
     case DROP_ZONE:
         buf_printf(out, SHIFT_FAILED_FORMAT, target->name, c->options->zone.name,
                    c->options->now_zone.name);

@@ -32,13 +32,18 @@ bool row_exprs_is_constant(const struct load_names *columns, const char *name)
     return false;
 }
 
+static uint32_t count_all_fields(const struct row_mapping *m)
+{
+    return m->field_count + m->extra_count;
+}
+
 /* The fields that an assignment reads, or NULL for a condition. */
 static bool *reads_of(const struct scope *s, uint32_t assignment)
 {
     const struct row_mapping *m = s->mapping;
 
     return assignment < s->options->columns.assignment_count
-               ? m->reads + (size_t)assignment * m->field_count
+               ? m->reads + (size_t)assignment * count_all_fields(m)
                : NULL;
 }
 
@@ -46,7 +51,7 @@ static struct expr *use_assignment(const struct scope *s, uint32_t assignment)
 {
     bool *reads = reads_of(s, s->count);
 
-    for (uint32_t i = 0; reads != NULL && i < s->mapping->field_count; i++)
+    for (uint32_t i = 0; reads != NULL && i < count_all_fields(s->mapping); i++)
         reads[i] |= reads_of(s, assignment)[i];
     return s->values[assignment];
 }
@@ -62,14 +67,14 @@ static struct expr *find_field(struct scope *s, const char *name)
             assigned = i;
     if (assigned < s->count && schema_find(s->schema, name, strlen(name)) < 0)
         return use_assignment(s, assigned);
-    for (uint32_t i = 0; i < s->mapping->field_count + s->mapping->extra_count; i++) {
+    for (uint32_t i = 0; i < count_all_fields(s->mapping); i++) {
         struct row_field *field = &s->mapping->fields[i];
         if (strcasecmp(field->name, name) != 0 || (field->is_sign && s->mapping->sign_optional))
             continue;
         if (field->input == NULL)
             field->input =
                 expr_input(s->mapping->program, (struct column_type){.kind = TYPE_STRING}, NULL);
-        if (reads_of(s, s->count) != NULL && i < s->mapping->field_count)
+        if (reads_of(s, s->count) != NULL)
             reads_of(s, s->count)[i] = true;
         return field->input;
     }
@@ -79,7 +84,7 @@ static struct expr *find_field(struct scope *s, const char *name)
 /* The field whose text `value` is, or -1. */
 static int field_of(const struct row_mapping *m, const struct expr *value)
 {
-    for (uint32_t i = 0; value != NULL && i < m->field_count; i++)
+    for (uint32_t i = 0; value != NULL && i < count_all_fields(m); i++)
         if (m->fields[i].input == value)
             return (int)i;
     return -1;
@@ -284,7 +289,7 @@ int row_exprs_bind(const struct schema *schema, const struct load_options *optio
     mapping->program = expr_program_open(
         &(struct expr_env){.zone = &options->zone, .now_us = now_us, .random = random_system()});
     expr_program_refuse_ambiguous_comparisons(mapping->program);
-    mapping->reads = calloc((size_t)count * mapping->field_count + 1, sizeof *mapping->reads);
+    mapping->reads = calloc((size_t)count * count_all_fields(mapping) + 1, sizeof *mapping->reads);
     int err = scope.values != NULL && mapping->reads != NULL
                   ? bind_all(&scope, msg)
                   : tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");

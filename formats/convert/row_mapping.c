@@ -13,6 +13,7 @@
 #include "common/catalog/column_time.h"
 #include "common/catalog/row_key.h"
 #include "common/catalog/row_ttl.h"
+#include "formats/convert/binary_field.h"
 #include "formats/convert/debezium.h"
 #include "formats/convert/row_exprs.h"
 
@@ -502,6 +503,16 @@ static int check_event_sequence(const struct schema *schema, const struct load_o
     return 0;
 }
 
+/* A message's key is bytes, so the rules for binary fields apply. */
+static int check_key_readers(const struct row_mapping *mapping, struct tg_errmsg *msg)
+{
+    for (uint32_t i = mapping->field_count; i < mapping->field_count + mapping->extra_count; i++)
+        if (mapping->fields[i].part == MESSAGE_KEY &&
+            binary_field_check_readers(mapping, i, msg) != 0)
+            return TG_INVALID;
+    return 0;
+}
+
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg)
 {
@@ -543,6 +554,8 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         err = link_sequence(mapping, schema_find_sequence(schema), options, msg);
     if (err == 0)
         err = row_exprs_bind(schema, options, now_us, mapping, msg);
+    if (err == 0 && options->framed)
+        err = check_key_readers(mapping, msg);
     if (err == 0 && load_options_keeps_fields(options))
         err = check_fields_are_used(schema, options, mapping, msg);
     if (err == 0)

@@ -11,7 +11,7 @@ import pytest
 import kafka_mock
 import tide
 from change_stream import COLUMNS, MERGE_ON_WRITE, ChangeStream, create_table
-from routine_load import Job
+from routine_load import REJECTED, Job
 
 pytestmark = pytest.mark.usefixtures("runs_kafka_client")
 ENVELOPE = {"envelope": "debezium", "desired_concurrent_number": 3}
@@ -178,7 +178,7 @@ def test_metadata_as_fields(c, broker, form):
     def value(*numbers):
         return "\n".join(str(n) if form == "csv" else json.dumps({"n": n}) for n in numbers)
 
-    keys = ["a", None, "", "\\N", b"\xff\x00"]
+    keys = ["a", None, "", "\\N", "0xFF00"]
     records = [(1, key, value(2 * i, 2 * i + 1), 5000 - i) for i, key in enumerate(keys)]
     fill(broker, name := f"fields_{form}", 2, records + [(0, "z", value(10), -1)])
     c.create_table(name, "n INT, k STRING, p INT, o BIGINT, t BIGINT")
@@ -189,9 +189,38 @@ def test_metadata_as_fields(c, broker, form):
         clauses = clauses.replace("AS o", "AS at") + ", COLUMNS (n, o = at + 0), WHERE at >= 0"
     job = Job(c, broker.address, name, clauses, **properties)
     job.wait_loaded(11)
-    texts = ["a", None, "", "\\N", "0xFF00"]
-    expected = [[n, texts[n // 2], 1, n // 2, 5000 - n // 2] for n in range(10)]
+    expected = [[n, keys[n // 2], 1, n // 2, 5000 - n // 2] for n in range(10)]
     assert select(c, f"SELECT * FROM d.{name} ORDER BY n") == expected + [[10, "z", 0, 0, None]]
+    job.control("STOP")
+
+
+@pytest.mark.parametrize("type", ["VARCHAR(9)", "VARBINARY(9)"])
+@pytest.mark.parametrize("clauses", ["KEY AS k)", "KEY AS id), COLUMNS (n, k = id)"])
+def test_binary_key_does_not_equal_a_text_key(c, broker, type, clauses):
+    name = f"keys_{type[3]}_{len(clauses)}"
+    fill(broker, name, 1, [(0, "0xFF", "1", 1000), (0, b"\xff", "2\n3", 1000), (0, "a", "4", 1000)])
+    c.sql(f"CREATE TABLE d.{name} (k {type}, n INT) UNIQUE KEY (k)")
+    c.create_table(f"{name}_bad", REJECTED)
+    clauses = f"INCLUDE METADATA ({clauses}"
+    job = Job(c, broker.address, name, clauses, max_batch_rows=3, rejected_table=f"{name}_bad")
+    job.wait("all are read", lambda row: row["Statistic"]["totalRows"] == 4)
+    expected = [["30784646", 1], ["FF", 3], ["61", 4]]
+    if type == "VARCHAR(9)":
+        del expected[1]
+        reasons = select(c, f"SELECT reason FROM d.{name}_bad")
+        assert reasons and all("key is not valid UTF-8" in reason for (reason,) in reasons)
+    assert select(c, f"SELECT hex(k), n FROM d.{name} ORDER BY n") == expected
+    job.control("STOP")
+
+
+def test_key_is_not_read_both_as_bytes_and_as_text(c, broker):
+    fill(broker, "mixed", 1, [(0, "0x41", "1", 1000)])
+    c.create_table("mixed", "n INT, b BLOB, s STRING")
+    clauses = "INCLUDE METADATA (KEY AS id), COLUMNS (n, b = id, s = id)"
+    job = Job(c, broker.address, "mixed", clauses, max_batch_rows=1)
+    row = job.wait("it is read", lambda r: r["State"] == "PAUSED" or r["Statistic"]["totalRows"])
+    assert select(c, "SELECT hex(b), s FROM d.mixed") == []
+    assert "'id' is loaded into a VARBINARY column" in row["ReasonOfStateChanged"]
     job.control("STOP")
 
 

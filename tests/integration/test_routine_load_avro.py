@@ -497,7 +497,8 @@ def test_change_events(cluster, broker, stub, evolves):
 def test_a_key_is_decoded_unless_it_is_loaded_as_bytes(cluster, broker, stub, type):
     c = cluster(1, 1)
     stub.add(2, ["null", "string"])
-    keys = [message(2, 1, "\\N"), message(2, 0), message(9)]
+    stub.add(3, "bytes")
+    keys = [message(2, 1, "\\N"), message(2, 0), message(9), message(3) + b"\xff"]
     for k, key in enumerate(keys):
         broker.produce("t", [message(1, k, "a")], key=key)
     columns, clauses = f"k INT, v STRING, id {type}", "INCLUDE METADATA (KEY AS id)"
