@@ -134,6 +134,10 @@ RECORD_DECLARE(unfilled_columns, UNFILLED_COLUMNS_FIELDS);
 /* The subfolder through which readers open a table once another table has the name of its folder. */
 #define EXPORT_ALIAS "renamed"
 
+/* The header that an export's target gets when its table is purged and had an erasure deadline. The value is
+ * the table's last name. A task of such an export reports the files that remain in the location. */
+#define EXPORT_UNERASED_TABLE "unerased_table"
+
 /* What a location holds. What was written counts one round, or in a job all of them. */
 #define EXPORT_PROGRESS_FIELDS(F)                                                             \
     F(UINT(uint64_t), number)   /* of the metadata file; 0 if there is none */                \

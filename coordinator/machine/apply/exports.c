@@ -17,8 +17,6 @@
 #include "coordinator/machine/state/txn_access.h"
 
 #define TTL_REASON "rows expire without a change that could be exported"
-/* The header of a target that export_note_purge sets. The participant reads it too. */
-#define EXPORT_UNERASED_TABLE "unerased_table"
 
 /* Users cannot write a slash in the name of a hold, so they cannot change or drop this one. */
 static void name_hold(const struct job *job, char name[NAME_BYTES])

@@ -166,7 +166,7 @@ static int withdraw(struct lake_round *round, const struct msg_task *order,
     progress->is_withdrawn = true; /* perhaps in part */
     if (err == 0)
         err = confirm_withdrawal(round, msg);
-    if (err == 0 && properties_get(&order->target.headers, "unerased_table") != NULL)
+    if (err == 0 && properties_get(&order->target.headers, EXPORT_UNERASED_TABLE) != NULL)
         err = lake_find_remaining_files(round, &result->unerased, msg);
     if (err != 0 || order->work != EXPORT_WORK_LAST_ROUND)
         return err;
