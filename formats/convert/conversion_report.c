@@ -22,6 +22,7 @@ void conversion_report_add(struct conversion_report *report, const char *column,
                            enum conversion_change change, struct slice value)
 {
     report->total++;
+    report->only_members += change == CONVERSION_MEMBERS;
     for (uint32_t i = 0; i < CONVERSION_ENTRIES_MAX; i++) {
         struct conversion_entry *entry = &report->entries[i];
 

@@ -45,6 +45,8 @@ static void count_rows(struct task_call *call, const struct load_result *result)
                                         .bytes = result->bytes,
                                         .changed = result->conversions.total});
     if (call->task->order.takes_fingerprints) {
+        /* A Routine Load reports unknown fields, so it does not count their STRUCTs as changed too. */
+        batch->counts.changed -= result->conversions.only_members;
         batch->counts.unknown = result->conversions.unknown;
         memcpy(batch->counts.unknown_names, result->conversions.unknown_names, UNKNOWN_NAMES_BYTES);
     }

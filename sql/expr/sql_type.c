@@ -155,6 +155,10 @@ static struct column_type parse_node(struct sql_lexer *lexer, bool named, unsign
         sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
     if (named && sql_lexer_name(lexer, "a field name", node.name, sizeof node.name) == 0)
         sql_lexer_expect(lexer, ":");
+    if (depth > 0 && sql_lexer_is(lexer, "TIMESTAMP"))
+        sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                          "the type TIMESTAMP is not supported within an ARRAY, MAP or STRUCT; use "
+                          "DATETIME there");
 
     if (sql_lexer_take(lexer, "ARRAY"))
         node.type.kind = TYPE_ARRAY;

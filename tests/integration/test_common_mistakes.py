@@ -144,6 +144,7 @@ def test_json_keys_are_case_sensitive(c):
     ("statement", "hint"),
     [
         ("CREATE TABLE x (k timestamptz)", "use DATETIME"),
+        ("CREATE TABLE x (k INT, s STRUCT<t:TIMESTAMP(6)>)", "within an ARRAY, MAP or STRUCT"),
         ("CREATE TABLE x (k INT) PRIMARY KEY (k)", "use UNIQUE KEY"),
         ("select * from t, t", "DuckDB or Spark"),
         ("LOAD DATA INFILE 'f' INTO TABLE t", "LOAD DATA LOCAL"),

@@ -290,8 +290,23 @@ def test_a_member_that_a_struct_lacks_is_an_unknown_field(cluster, broker, stub)
     stub.add(2, record("Row", k="int", a=record("A", x="int", y="int")))
     broker.produce("t", [message(2, 1, 2, 3)])
     counts = start(c, broker, stub, "k INT, a STRUCT<x:INT>").wait_keys([1])["Statistic"]
-    assert (counts["changedValues"], counts["unknownFields"]) == (1, 1)
+    assert (counts["changedValues"], counts["unknownFields"]) == (0, 1)
     assert counts["unknownFieldNames"] == "a.y"
+
+
+def test_evolve_needs_a_column_that_the_value_fills(cluster, broker, stub):
+    c = cluster(1, 1)
+    broker.produce("t", [message(1, 1, "a")], key=b"key")
+    clauses = "INCLUDE METADATA (KEY AS ID)"
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (id VARCHAR(36)) UNIQUE KEY (id)")
+    for format, source in (("json", {}), ("avro", {URL: stub.url})):
+        with pytest.raises(Exception, match="INCLUDE METADATA fills every column of table t"):
+            Job(c, broker.address, "t", clauses, source, format=format, evolve="true")
+    c.sql("ALTER TABLE d.t ADD COLUMN k INT")
+    Job(c, broker.address, "t", clauses, {URL: stub.url}, format="avro", evolve="true")
+    rows(c, "SELECT * FROM d.t", 1)
+    assert c.scan("t") == [["key", "1", "a"]]
 
 
 def test_a_large_response_of_another_server_is_lag(cluster, broker, stub):

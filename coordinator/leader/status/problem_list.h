@@ -272,7 +272,7 @@ PROBLEM(routine_load_retrying, WARNING, 0, "TidegateRoutineLoadRetrying",
     "monitoring.md#tidegateroutineloadretrying")
 PROBLEM(routine_load_losing_values, WARNING, 0, "TidegateRoutineLoadLosingValues",
     "In the last hour, these Routine Loads rejected bad rows, skipped tombstones, changed values to fit their columns, or ignored unknown JSON fields.",
-    "For bad rows, open ErrorLogUrls of `SHOW ROUTINE LOAD FOR {db}.{name}`, correct the producer or the job, and send the rows again. A skipped tombstone deletes nothing, so delete its row yourself. For values and fields, add or widen columns, or list the fields to ignore in the job's COLUMNS.",
+    "Look at each job, as with `SHOW ROUTINE LOAD FOR {db}.{name}`. If a job has bad rows, open its ErrorLogUrls, correct the producer or the job, and send the rows again. A skipped tombstone deletes nothing, so delete its row yourself. For values and fields, add or widen columns, or list the fields to ignore in the job's COLUMNS.",
     "monitoring.md#tidegateroutineloadlosingvalues")
 PROBLEM(routine_load_paths_unmatched, WARNING, 0, "TidegateRoutineLoadPathsUnmatched",
     "Paths of these Routine Loads matched before, but in none of the last 10,000 messages. Their columns now get NULL or the default.",

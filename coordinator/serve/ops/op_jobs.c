@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/base64.h"
 #include "common/base/check.h"
 #include "common/source/kafka_settings.h"
@@ -326,6 +327,22 @@ static int apply_settings(struct op_call *call, struct tg_errmsg *msg)
     return job_settings_apply(&call->stmt, &call->draft.job, msg);
 }
 
+/* Whether the job's INCLUDE METADATA names every visible column of the schema. */
+static bool metadata_fills_all_columns(const struct job *job, const struct schema *schema)
+{
+    const char *fields = properties_get(&job->targets[0].headers, "metadata_fields");
+    bool fills_all = fields != NULL;
+
+    for (uint32_t i = 0; fills_all && i < schema_visible_count(schema); i++) {
+        struct buf name = BUF_INIT;
+
+        ascii_backquote(schema->columns[schema_declared(schema, i)].name, &name);
+        fills_all = name.err == 0 && ascii_list_has(fields, ',', buf_slice(&name));
+        buf_close(&name);
+    }
+    return fills_all;
+}
+
 /* Checks a statement that turns "evolve" on. Each change of the table checks the owner's grant again. */
 static int check_evolve(const struct op_call *call, const struct job *job, struct tg_errmsg *msg)
 {
@@ -345,6 +362,14 @@ static int check_evolve(const struct op_call *call, const struct job *job, struc
             msg, TG_INVALID,
             "job %s cannot have 'evolve', because a new column of the AGGREGATE table %s "
             "needs an aggregation type; add such columns with ALTER TABLE",
+            job->name, table->name);
+    /* A message that has no column of the table is a bad row, since it may be of another topic. */
+    if (metadata_fills_all_columns(job, &table->schema))
+        return tg_fail(
+            msg, TG_INVALID,
+            "job %s cannot have 'evolve', because INCLUDE METADATA fills every column of "
+            "table %s, so no message's value would match the table; add a column for one "
+            "field that every value has, and the job adds the others",
             job->name, table->name);
     return 0;
 }
