@@ -45,6 +45,17 @@ def load_until_left_out(c):
     wait_until("it lags", lambda: load(c) and c.status("/api/nodes")["nodes"][2]["behind"])
 
 
+def wait_heartbeats(c):
+    """Waits until the leader has got another heartbeat from each participant."""
+    began = time.monotonic()
+
+    def all_are_newer():
+        elapsed_ms = (time.monotonic() - began) * 1000
+        return all(n["silent_ms"] < elapsed_ms for n in c.status("/api/nodes")["nodes"])
+
+    wait_until("each has sent a heartbeat", all_are_newer)
+
+
 def test_verdict_outlasts_an_election_and_ends_on_an_idle_cluster(cluster):
     c, page = start(cluster, 3)
     page.delay_syncs(300)
@@ -55,6 +66,9 @@ def test_verdict_outlasts_an_election_and_ends_on_an_idle_cluster(cluster):
     assert offered(c) == [True, True, False]
     wait_until("the table is named", lambda: load(c) and "'table': 't'" in str(problems(c)))
 
+    # The new leader learns the verdict from the participants, which get it in a heartbeat's response.
+    wait_heartbeats(c)
+    wait_heartbeats(c)
     c.make_leader(c.follower())
     wait_until("all are heard", lambda: all(n["version"] for n in c.status("/api/nodes")["nodes"]))
     assert slow_nodes(c) == [3]
