@@ -260,7 +260,7 @@ def test_defaults_of_new_columns_are_reported(p):
     p.worker.wait_until("the row is filled", lambda: p.c.sql(query)["data"] == [[5, 5]])
     job.control("PAUSE")
     job.resume_with(dismiss="unfilled_columns")
-    wait_reports(p.c, {})
+    tide.wait_until("only the snapshot is left", lambda: list(reports(p.c)) == ["new_snapshot"])
 
 
 def test_remedies_of_the_guide(p):
