@@ -348,6 +348,18 @@ def test_drops_before_an_upgrade_count(cluster, tmp_path):
         export.refuses("ALTER TABLE @ MODIFY COLUMN v LARGEINT", "add a new column")
 
 
+def test_restore_cannot_return_to_files_whose_nested_column_got_new_ids(shared):
+    definition = f"(k DATE NOT NULL, a ARRAY<INT>, v INT) DUPLICATE KEY(k) {MONTHLY}"
+    export = Keeper(shared, "renumbered", definition)
+    export.sql("INSERT INTO @ VALUES ('2026-01-05', [1], 1)")
+    drop_january(export.start())
+    export.sql("ALTER TABLE @ MODIFY COLUMN a ARRAY<BIGINT>")
+    widened = export.wait().version
+    export.sql("RESTORE TABLE @ TO VERSION 1")
+    export.wait()
+    export.refuses(f"RESTORE TABLE @ TO VERSION {widened}", "that type of column 'a'")
+
+
 def test_every_accepted_statement_is_exported(shared):
     random, histories = tide.seeded_random(), []
     columns = ", ".join(f"c{i} {kind}" for i, kind in enumerate(WIDER))

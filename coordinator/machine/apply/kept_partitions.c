@@ -421,14 +421,18 @@ static enum conflict compare_column(const struct kept_column *stored,
 }
 
 /* Whether the elements of a nested type keep their Iceberg ids, which each exported schema inherits
- * from the one before. `current` is NULL if the column returns with a restore. */
-static bool keeps_element_ids(const struct kept_column *stored, const struct schema_column *current,
+ * from the one before. `current` is NULL if the column returns with a restore. `is_kept` is false if a
+ * restore drops the partition with the stored column again. In both cases the export may have given the
+ * column new ids meanwhile, and can return to the old ones only if the type was never reshaped. */
+static bool keeps_element_ids(const struct kept_column *stored, bool is_kept,
+                              const struct schema_column *current,
                               const struct schema_column *column)
 {
     if (column->tree == NULL)
         return true;
-    return current != NULL ? iceberg_type_promotes_tree(current->tree, column->tree)
-                           : !stored->is_reshaped && !column->is_reshaped;
+    if ((current == NULL || !is_kept) && (stored->is_reshaped || column->is_reshaped))
+        return false;
+    return current == NULL || iceberg_type_promotes_tree(current->tree, column->tree);
 }
 
 /* Compares a column of the next schema with the kept files. `before` and `after` are the results of
@@ -442,16 +446,17 @@ static enum conflict find_conflict(const struct table *table, const struct schem
 
     for (uint32_t i = 0; i < table->kept.column_count; i++) {
         const struct kept_column *stored = &table->kept.columns[i];
+        const bool is_kept = stored->since <= before;
         /* A conflict that the table already has was resolved by a rewrite before the drop. */
-        const bool was_rewritten = current != NULL && stored->since <= before &&
-                                   compare_column(stored, current) != NO_CONFLICT;
+        const bool was_rewritten =
+            current != NULL && is_kept && compare_column(stored, current) != NO_CONFLICT;
 
         if (stored->since > after || was_rewritten)
             continue;
         const enum conflict conflict = compare_column(stored, column);
         if (conflict != NO_CONFLICT)
             return conflict;
-        if (stored->id == column->id && !keeps_element_ids(stored, current, column))
+        if (stored->id == column->id && !keeps_element_ids(stored, is_kept, current, column))
             return CONFLICT_TYPE;
         is_new &= stored->id != column->id;
     }
