@@ -34,6 +34,16 @@ def request(node, method, path, body=None):
     return response
 
 
+def used_bytes(file):
+    """The pages in use in an LMDB file. A participant reports free pages only for its block files."""
+    text = subprocess.check_output(["mdb_stat", "-ef", file.parent], text=True)
+    page, last, free = (
+        int(re.search(rf"{name}: (\d+)", text)[1])
+        for name in ("Page size", "Number of pages used", "Free pages")
+    )
+    return (last - free) * page
+
+
 class Tidegate:
     def __init__(self, run, participants=3):
         self.run, self.directory = run, run.directory / "tidegate"
@@ -192,7 +202,9 @@ class Tidegate:
 
         def used():
             free = sum(self.metric(node, "store_free_bytes") for node in self.participants)
-            return self.disk_bytes() - free
+            files = self.data_files()
+            blocks = sum(f.stat().st_blocks * 512 for f in files if f.parent.name != "meta")
+            return blocks - free + sum(used_bytes(f) for f in files if f.parent.name == "meta")
 
         def stable():
             before = used()
