@@ -2,6 +2,7 @@
 /* The records of load jobs. */
 #include "common/catalog/job.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -142,11 +143,13 @@ void job_add_unfilled_column(struct job *job, const char *name)
     struct unfilled_columns *unfilled = &job->unfilled;
     struct buf names = BUF_INIT;
 
-    buf_printf(&names, "%s%s", unfilled->names, unfilled->named > 0 ? ", " : "");
+    if (unfilled->names != NULL)
+        buf_printf(&names, "%s, ", unfilled->names);
     ascii_backquote(name, &names);
     TG_CHECK_MEMORY(buf_cstr(&names) != NULL);
-    if (names.len < sizeof unfilled->names) {
-        memcpy(unfilled->names, names.data, names.len + 1);
+    if (names.len < UNFILLED_NAMES_BYTES) {
+        free(unfilled->names);
+        unfilled->names = tg_must_strdup(buf_cstr(&names));
         unfilled->named++;
     }
     unfilled->count++;

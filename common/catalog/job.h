@@ -125,10 +125,10 @@ RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
 
 /* The columns that a job for change events has added, and in which earlier rows have NULL although their
  * source may have a value. They are reported until the user dismisses them. */
-#define UNFILLED_COLUMNS_FIELDS(F)                                                \
-    F(UINT(uint32_t), count)                                                      \
-    F(UINT(uint32_t), named)              /* how many of them fit into `names` */ \
-    F(CHARS(UNFILLED_NAMES_BYTES), names) /* as they were added, quoted, separated by commas */
+#define UNFILLED_COLUMNS_FIELDS(F)                                               \
+    F(UINT(uint32_t), count)                                                     \
+    F(UINT(uint32_t), named)             /* how many of them fit into `names` */ \
+    F(TEXT(UNFILLED_NAMES_BYTES), names) /* quoted and separated by commas, or NULL */
 RECORD_DECLARE(unfilled_columns, UNFILLED_COLUMNS_FIELDS);
 
 /* The subfolder through which readers open a table once another table has the name of its folder. */

@@ -185,7 +185,7 @@ static int dismiss_report(const char *value, struct job *job, struct tg_errmsg *
     if (is_in(value, "new_snapshot"))
         message_summary_dismiss_snapshot(&job->summary);
     else
-        job->unfilled = (struct unfilled_columns){0};
+        record_close(unfilled_columns_record, &job->unfilled);
     return 0;
 }
 

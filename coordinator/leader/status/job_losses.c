@@ -34,7 +34,8 @@ void job_losses_describe_unfilled(const struct job *job, struct buf *out)
 {
     const struct unfilled_columns *unfilled = &job->unfilled;
 
-    buf_append_str(out, unfilled->names);
+    if (unfilled->names != NULL)
+        buf_append_str(out, unfilled->names);
     if (unfilled->count > unfilled->named)
         buf_printf(out, " and %u more", unfilled->count - unfilled->named);
 }

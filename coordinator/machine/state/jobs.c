@@ -103,6 +103,8 @@ static uint64_t job_bytes(const struct job *job)
         bytes += strlen(job->lake.location);
     if (job->lake.excluded != NULL)
         bytes += strlen(job->lake.excluded);
+    if (job->unfilled.names != NULL)
+        bytes += strlen(job->unfilled.names);
     bytes += (job->stale_in_round.count + job->stale_in_set.count) * sizeof(struct stale_table);
     bytes += job->summary.path_count * sizeof *job->summary.path_ages;
     for (uint32_t i = 0; i < job->target_count; i++) {

@@ -146,6 +146,7 @@ static void test_report_of_columns_is_bounded(void **state)
         job_add_unfilled_column(&job, "column");
     job_losses_describe_unfilled(&job, &detail);
     assert_non_null(strstr(buf_cstr(&detail), "`column`, `column` and 975 more"));
+    record_close(job_record, &job);
     buf_close(&detail);
 }
 

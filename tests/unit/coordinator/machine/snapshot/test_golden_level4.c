@@ -329,7 +329,7 @@ static void encode_routine_load(struct buf *out)
                        .recent_losses.filtered = U64(11),
                        .summary = summary,
                        .partition_limit = U32(12),
-                       .unfilled = {.count = U32(13), .named = U32(14), .names = "`c`"}});
+                       .unfilled = {.count = U32(13), .named = U32(14), .names = (char[]){"`c`"}}});
     ENCODE(out, LOAD_JOB_ADVANCE,
            .job_step.batch = {.range_count = 1,
                               .ranges = &(struct job_range){.sequence = I64(15)},
