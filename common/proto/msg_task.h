@@ -104,7 +104,9 @@ RECORD_DECLARE(export_name, EXPORT_NAME_FIELDS);
     F(ADDED(BOOL), fills_sequence)            /* with job_cursor.sequence */                      \
     F(ADDED(BOOL), merges)                    /* it reads all partitions, by timestamp */         \
     /* Routine Load: if not 0, the task repeats a batch of at most this many messages. */         \
-    F(ADDED(UINT(uint64_t)), repeated_messages)
+    F(ADDED(UINT(uint64_t)), repeated_messages)                                                   \
+    /* With `fills_sequence`: this is the job's first batch, and the table already has rows. */   \
+    F(ADDED(BOOL), has_earlier_rows)
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {

@@ -39,6 +39,10 @@ class Topic(ChangeStream):
             lambda: len(self.admin.list_topics().topics[self.name].partitions) == self.partitions,
         )
 
+    def delete_before(self, offset):
+        for deleted in self.admin.delete_records([TopicPartition(self.name, 0, offset)]).values():
+            deleted.result(tide.DEADLINE_S)
+
 
 def test_topic_grows_while_the_job_is_paused_and_while_it_runs(cluster, kafka):
     c, r, topic = cluster(1, 3), tide.seeded_random(), Topic(kafka, "growing", 2)
@@ -99,6 +103,20 @@ def test_later_offset_wins_after_unread_messages(cluster, kafka, start):
     topic.flush()
     topic.check(job)
     assert c.sql(f"SELECT kafka_time FROM d.{name}")["data"] == [[topic.records[0][3]]]
+
+
+def test_later_offset_wins_after_deleted_messages(cluster, kafka):
+    c = cluster(1, 1)
+    topic = load_first_row(c, kafka, "deleted")
+    topic.write(1, "second")
+    topic.flush()
+    topic.delete_before(1)
+    job = Job(c, kafka.address, "deleted", **ENVELOPE)
+    job.wait("it pauses or ends", lambda r: r["State"] == "PAUSED" or r["Progress"].get("0") == "2")
+    if job.show()["State"] == "PAUSED":
+        [[highest]] = c.sql("SELECT max(kafka_time) FROM d.deleted")["data"]
+        job.resume_with({"kafka_partitions": 0, "kafka_offsets": 1, "kafka_sequences": highest})
+    topic.check(job)
 
 
 @pytest.mark.parametrize("hidden", [0, 1])
@@ -163,8 +181,7 @@ def test_remedy_for_a_job_without_a_sequence_column(cluster, kafka):
     send("r", range(100), 1, "first")
     run(scripts[0])
     wait_rows([[1, "first", 100]])
-    for deleted in topic.admin.delete_records([TopicPartition(topic.name, 0, 100)]).values():
-        deleted.result(tide.DEADLINE_S)  # the snapshot has expired
+    topic.delete_before(100)  # the snapshot has expired
 
     c.sql("PAUSE ROUTINE LOAD FOR shop.orders_changes")
     send("u", range(100), 2, "second")
@@ -175,4 +192,6 @@ def test_remedy_for_a_job_without_a_sequence_column(cluster, kafka):
     wait_rows([[1, "first", 100]])
     run(next(script for script in scripts if "kafka_time" in script))
     run(next(script for script in scripts if "REPLACE WITH" in script))
+    assert "set kafka_sequences" in tide.wait_until("the new job pauses", reason)
+    run(next(script for script in scripts if "kafka_sequences" in script))
     wait_rows([[3, "second", 100]])

@@ -51,9 +51,11 @@ struct msg_task change_order_for_tasks(const struct state *state, const struct j
 {
     if (!job_has_envelope(job))
         return (struct msg_task){0};
-    if (!catalog_table_by_id(&state->catalog, job->targets[0].table)->schema.has_sequence ||
-        !state_has(state, FEATURE_MESSAGE_ORDER))
+    const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
+    if (!table->schema.has_sequence || !state_has(state, FEATURE_MESSAGE_ORDER))
         return (struct msg_task){.partition_limit = job_partition_limit(job)};
-    return (struct msg_task){
-        .partition_limit = job->cursor_count, .fills_sequence = true, .merges = keys_may_move(job)};
+    return (struct msg_task){.partition_limit = job->cursor_count,
+                             .fills_sequence = true,
+                             .has_earlier_rows = job->batches == 0 && table->row_estimate > 0,
+                             .merges = keys_may_move(job)};
 }

@@ -769,6 +769,8 @@ int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch
     task->options.fills_sequence = task->order.fills_sequence;
     if (err == 0)
         err = check_memory(task, prefetch, msg);
+    if (err == 0 && task->order.has_earlier_rows)
+        err = kafka_task_error(task, kafka_probe_check_floors(client, task, msg), msg);
     if (err == 0)
         err = load_until_fatal(client, prefetch, task, false, msg);
     return err == TG_DATA_QUALITY && task->lacks_row

@@ -2,6 +2,7 @@
 /* librdkafka's requests cannot be interrupted, so they have short timeouts and are repeated. */
 #include "participant/task/kafka/kafka_probe.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -277,4 +278,35 @@ int kafka_probe_highest_time(struct kafka_client *client, const struct task *tas
             too_high_ms = middle_ms;
     }
     return err;
+}
+
+static int check_floors_once(struct probe *p, const struct task *task, struct tg_errmsg *msg)
+{
+    const struct msg_task *order = &task->order;
+    const char *topic = rd_kafka_topic_name(p->client->topic);
+    rd_kafka_topic_partition_list_t *starts =
+        rd_kafka_topic_partition_list_new((int)order->cursor_count);
+
+    for (uint32_t i = 0; i < order->cursor_count; i++)
+        if (order->cursors[i].offset > 0 && order->cursors[i].floor.sequence == 0)
+            rd_kafka_topic_partition_list_add(starts, topic, order->cursors[i].partition)->offset =
+                RD_KAFKA_OFFSET_BEGINNING;
+    int err = list_offsets(p, starts, msg);
+    for (int i = 0; err == 0 && i < starts->cnt; i++)
+        if (starts->elems[i].offset > 0)
+            err = tg_fail(msg, TG_CONFLICT,
+                          "partition %d has no messages before offset %" PRId64
+                          ", so the table's rows may have higher sequence values than new events; "
+                          "set kafka_sequences with ALTER ROUTINE LOAD; see docs/guide/debezium.md",
+                          starts->elems[i].partition, starts->elems[i].offset);
+    rd_kafka_topic_partition_list_destroy(starts);
+    return err;
+}
+
+int kafka_probe_check_floors(struct kafka_client *client, const struct task *task,
+                             struct tg_errmsg *msg)
+{
+    struct probe p = {.client = client, .request_ms = REQUEST_MS};
+
+    return repeat(&p, check_floors_once, task, msg);
 }

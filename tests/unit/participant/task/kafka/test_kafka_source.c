@@ -268,6 +268,37 @@ static void test_sequence_never_falls(void **state)
     assert_int_equal(run(TASK_LOAD, cursor, NULL).sequence, 3000);
 }
 
+/* Makes the mock delete the first messages of the topic, of which it keeps 5 MiB. Returns the end offset. */
+static int64_t overfill(const char *topic)
+{
+    static char value[900 * 1000];
+    const rd_kafka_vu_t fields[] = {
+        {.vtype = RD_KAFKA_VTYPE_TOPIC, .u.cstr = topic},
+        {.vtype = RD_KAFKA_VTYPE_VALUE, .u.mem = {value, sizeof value}}};
+
+    for (int i = 0; i < 7; i++) {
+        assert_null(rd_kafka_produceva(producer, fields, 2));
+        assert_int_equal(rd_kafka_flush(producer, -1), 0);
+    }
+    return run(TASK_PROBE, at(0), NULL).offset;
+}
+
+static void test_earlier_rows_need_the_timestamps_of_deleted_messages(void **state)
+{
+    (void)state;
+    task.order.fills_sequence = task.order.has_earlier_rows = true;
+    run(TASK_LOAD, at(1), NULL);
+    struct job_cursor cursor = at(overfill("t"));
+
+    produce("t", 500);
+    run(TASK_LOAD, cursor, "set kafka_sequences");
+    task.order.has_earlier_rows = false;
+    run(TASK_LOAD, cursor, NULL);
+    task.order.has_earlier_rows = true;
+    cursor.floor = (struct job_floor){cursor.offset - 1, 1000};
+    assert_true(run(TASK_LOAD, cursor, NULL).sequence >= 1000);
+}
+
 static void test_job_pauses_at_a_time_that_cannot_be_ordered(void **state)
 {
     (void)state;
@@ -412,6 +443,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_longest_topic_name_leaves_room_for_the_remedy, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_sequence_never_falls, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_earlier_rows_need_the_timestamps_of_deleted_messages,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_job_pauses_at_a_time_that_cannot_be_ordered, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_batch_fails_if_the_topic_has_grown, setup, teardown),
