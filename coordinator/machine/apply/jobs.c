@@ -814,25 +814,18 @@ static bool follows_gap(const struct job_cursor *cursor)
            (cursor->offset < 0 || cursor->offset > cursor->floor.offset);
 }
 
-/* Whether a batch of one partition has an event before its snapshot. A lower timestamp alone does not show
- * that, since timestamps may fall with the offset. */
-static bool has_event_before_snapshot(const struct job_batch *batch)
-{
-    return message_summary_has_new_snapshot(&batch->summary) &&
-           batch->summary.snapshot.offset > batch->ranges[0].from;
-}
-
 /* Whether the job may have skipped earlier events of the batch's snapshot.
  *
  * A job with sequence values merges its partitions until each has delivered a message. So it meets
  * any snapshot that a gap has cut while a cursor still follows that gap. Another job cannot tell when
- * it has passed a gap, and stays in doubt until one batch has both a snapshot and an earlier event. */
+ * it has passed a gap, and stays in doubt.
+ *
+ * A summary does not show whether an event precedes its snapshot: timestamps may fall with the offset, and
+ * the first offsets of a batch may have no event. */
 static bool may_enter_snapshot_midway(const struct job *job, const struct job_batch *batch)
 {
     bool has_sequence = false, has_gap = false;
 
-    if (job->cursor_count == 1 && has_event_before_snapshot(batch))
-        return false;
     for (uint32_t i = 0; i < batch->range_count; i++)
         has_sequence |= batch->ranges[i].sequence != 0;
     if (!has_sequence)
@@ -854,8 +847,8 @@ static bool is_at_offset_zero(const struct job *job)
  * and before its rows are visible.
  *
  * Rows that precede the first event of the summary count as older than any snapshot: those that the
- * table already had, and those that the job loaded before feature level 4. If that first event is of a
- * snapshot, earlier messages may be part of the snapshot too, so its start is unknown. */
+ * table already had, and those that the job loaded before feature level 4. If the batch of that first
+ * event has a snapshot, earlier messages may be part of the snapshot too, so its start is unknown. */
 static void add_summary(const struct state *state, struct job *job, const struct job_batch *batch)
 {
     const struct table *table = catalog_stored_table(&state->catalog, job->targets[0].table);
@@ -869,7 +862,7 @@ static void add_summary(const struct state *state, struct job *job, const struct
     if (!has_unsummarized_rows || summary.oldest_event_ms == 0)
         return;
     job->summary.oldest_event_ms = 1;
-    if (summary.snapshot.time_ms == summary.oldest_event_ms && !is_at_offset_zero(job))
+    if (summary.snapshot.time_ms != 0 && !is_at_offset_zero(job))
         job->summary.snapshot.offset = SNAPSHOT_OFFSET_UNKNOWN;
 }
 

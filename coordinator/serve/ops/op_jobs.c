@@ -12,6 +12,7 @@
 #include "coordinator/machine/state/label_verdict.h"
 #include "coordinator/machine/state/txn_access.h"
 #include "coordinator/serve/ops/op_call.h"
+#include "sql/expr/sql_lexer.h"
 #include "sql/parser/job_settings.h"
 
 static int fail_unknown(const struct statement *stmt, struct tg_errmsg *msg)
@@ -327,19 +328,31 @@ static int apply_settings(struct op_call *call, struct tg_errmsg *msg)
     return job_settings_apply(&call->stmt, &call->draft.job, msg);
 }
 
+/* Whether a list such as "`a`,`b`" has the name, in any case. */
+static bool name_list_has(const char *list, const char *name)
+{
+    struct tg_errmsg ignored = {0};
+    struct sql_lexer lexer;
+    char item[NAME_BYTES] = "";
+    bool is_found = false;
+
+    sql_lexer_open_expression(&lexer, list, strlen(list), &ignored);
+    while (!is_found && sql_lexer_name(&lexer, "a name", item, sizeof item) == 0) {
+        is_found = ascii_equal_nocase(slice_str(item), name);
+        sql_lexer_take(&lexer, ",");
+    }
+    sql_lexer_close(&lexer);
+    return is_found;
+}
+
 /* Whether the job's INCLUDE METADATA names every visible column of the schema. */
 static bool metadata_fills_all_columns(const struct job *job, const struct schema *schema)
 {
     const char *fields = properties_get(&job->targets[0].headers, "metadata_fields");
     bool fills_all = fields != NULL;
 
-    for (uint32_t i = 0; fills_all && i < schema_visible_count(schema); i++) {
-        struct buf name = BUF_INIT;
-
-        ascii_backquote(schema->columns[schema_declared(schema, i)].name, &name);
-        fills_all = name.err == 0 && ascii_list_has(fields, ',', buf_slice(&name));
-        buf_close(&name);
-    }
+    for (uint32_t i = 0; fills_all && i < schema_visible_count(schema); i++)
+        fills_all = name_list_has(fields, schema->columns[schema_declared(schema, i)].name);
     return fills_all;
 }
 

@@ -123,6 +123,21 @@ static void test_new_offset_keeps_the_sequence_as_a_floor(void **state)
     }
 }
 
+static void test_only_the_first_batch_checks_for_earlier_rows(void **state)
+{
+    (void)state;
+    struct catalog *catalog = &fake_consensus_state(f.scene.fake)->catalog;
+
+    create_sequenced_table();
+    assert_false(start_routine(SEQUENCED KAFKA(""))->order.has_earlier_rows);
+    catalog_table_by_id(catalog, job()->targets[0].table)->row_estimate = 1;
+    sql("STOP ROUTINE LOAD FOR j");
+    struct call *task = start_routine(SEQUENCED KAFKA(""));
+    assert_true(task->order.has_earlier_rows);
+    advance(task, 0, 1000);
+    assert_false(take(TASK_LOAD)->order.has_earlier_rows);
+}
+
 /* Commits a batch of one change event. `snapshot` is 0 unless the event is part of one. */
 static void read_event(int32_t partition, int64_t time_ms, uint64_t snapshot)
 {
@@ -202,7 +217,22 @@ static void test_first_snapshot_of_a_table_with_rows(void **state)
     }
 }
 
-/* The batch begins within a snapshot, and the timestamp of its second event is the lower one. */
+/* Commits a batch that begins within a snapshot, after `markers` offsets without a message. The timestamp of
+ * its second event is the lower one. */
+static void enter_snapshot_midway(int64_t markers)
+{
+    struct job_range range = job_range_at(job_find_cursor(job(), 0));
+    struct job_batch batch = {
+        .job = job()->id, .generation = job()->generation, .range_count = 1, .ranges = &range};
+
+    range.to += markers;
+    message_summary_add_event(&batch.summary, 20, range.to++, 1);
+    message_summary_add_event(&batch.summary, 10, range.to++, 0);
+    if (job()->targets[0].table != coordinator_scene_table(&f.scene, "t")->id)
+        range.sequence = 20;
+    job_add_batch(fake_consensus_state(f.scene.fake), &batch, 0);
+}
+
 static void test_later_event_does_not_precede_a_snapshot(void **state)
 {
     (void)state;
@@ -210,20 +240,26 @@ static void test_later_event_does_not_precede_a_snapshot(void **state)
 
     create_sequenced_table();
     for (size_t i = 0; i < 2; i++) {
-        sql(statements[i]);
-        read_event(0, 5, 0);
-        alter_source("'kafka_partitions' = '0', 'kafka_offsets' = '5'");
-        struct job_range range = job_range_at(job_find_cursor(job(), 0));
-        struct job_batch batch = {
-            .job = job()->id, .generation = job()->generation, .range_count = 1, .ranges = &range};
-
-        message_summary_add_event(&batch.summary, 20, range.to++, 1);
-        message_summary_add_event(&batch.summary, 10, range.to++, 0);
-        range.sequence = i == 0 ? 20 : 0;
-        job_add_batch(fake_consensus_state(f.scene.fake), &batch, 0);
-        assert_false(knows_snapshot_start());
-        sql("STOP ROUTINE LOAD FOR j");
+        for (int64_t markers = 0; markers < 2; markers++) {
+            sql(statements[i]);
+            read_event(0, 5, 0);
+            alter_source("'kafka_partitions' = '0', 'kafka_offsets' = '5'");
+            enter_snapshot_midway(markers);
+            assert_false(knows_snapshot_start());
+            sql("STOP ROUTINE LOAD FOR j");
+        }
     }
+}
+
+static void test_new_job_starts_within_a_snapshot(void **state)
+{
+    (void)state;
+    struct catalog *catalog = &fake_consensus_state(f.scene.fake)->catalog;
+
+    sql(CREATE ENVELOPE KAFKA(", 'kafka_partitions' = '0', 'kafka_offsets' = '5'"));
+    catalog_table_by_id(catalog, job()->targets[0].table)->row_estimate = 1;
+    enter_snapshot_midway(0);
+    assert_false(knows_snapshot_start());
 }
 
 static void test_offset_of_a_snapshot_belongs_to_one_log(void **state)
@@ -275,6 +311,17 @@ static void test_syntax_of_metadata(void **state)
     expect("SHOW ROUTINE LOAD", "metadata:sequence,metadata_fields:`s`");
 }
 
+static void test_metadata_fills_a_column_with_a_comma(void **state)
+{
+    (void)state;
+#define FILLS(fields)                                           \
+    "CREATE ROUTINE LOAD j ON m INCLUDE METADATA (" fields ") " \
+    "PROPERTIES ('evolve' = 'true', 'format' = 'json')" KAFKA("")
+    sql("CREATE TABLE m (`a,b` BIGINT, c BIGINT) DUPLICATE KEY (`a,b`)");
+    expect(FILLS("TIMESTAMP AS C, OFFSET AS `a,b`"), "fills every column of table m");
+    sql(FILLS("TIMESTAMP AS c, OFFSET AS a, PARTITION AS b"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -294,6 +341,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_first_snapshot_of_a_table_with_rows, setup, teardown),
         cmocka_unit_test_setup_teardown(test_later_event_does_not_precede_a_snapshot, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_new_job_starts_within_a_snapshot, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_only_the_first_batch_checks_for_earlier_rows, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_metadata_fills_a_column_with_a_comma, setup, teardown),
         cmocka_unit_test_setup_teardown(test_level_3_gets_no_new_field, setup, teardown),
         cmocka_unit_test_setup_teardown(test_syntax_of_metadata, setup, teardown),
     };
