@@ -227,7 +227,7 @@ static int read_schema(struct survey *s)
     for (uint32_t i = 0; err == 0 && i < reader.field_count; i += reader.fields[i].size) {
         const struct slice name = reader.fields[i].name;
 
-        if (!arrow_reader_is_row_number(&reader.fields[i]) || column_list_find(s->table, name) >= 0)
+        if (!reader.fields[i].is_row_number || column_list_find(s->table, name) >= 0)
             err = add_field(s, &reader.fields[i], &has_unknown, needs_values);
     }
     if (err == 0 && memchr(needs_values, 1, sizeof needs_values) != NULL) {

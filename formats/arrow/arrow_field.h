@@ -58,6 +58,9 @@ struct arrow_field {
     uint32_t size;
     struct arrow_type type;  /* of the indexes, if there is a dictionary */
     const char *unsupported; /* NULL, or the type that the stored values only encode */
+    /* The column is an unnamed pandas index with a single level of integers. It only numbers the rows,
+     * so a table needs no column for it. Any other index is data. */
+    bool is_row_number;
 
     bool is_range; /* it has no buffers: row i of the batch is first + i * step, as an int64_t */
     uint64_t first, step;

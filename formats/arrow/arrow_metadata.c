@@ -126,7 +126,9 @@ static bool read_integer(const struct json_value *object, const char *name, int6
     return errno == 0 && end != text && *end == '\0';
 }
 
-static int read_range(struct arrow_metadata *m, const struct json_value *range,
+/* Adds the range at `position` of the index. Without a name, it gets the one that pyarrow gives to a
+ * column for that level. */
+static int read_range(struct arrow_metadata *m, const struct json_value *range, size_t position,
                       struct tg_errmsg *msg)
 {
     const struct slice name = member(range, "name");
@@ -139,8 +141,41 @@ static int read_range(struct arrow_metadata *m, const struct json_value *range,
                        "malformed pandas index; call reset_index() before writing");
     const __int128 span = (__int128)stop - r->start + r->step + (r->step > 0 ? -1 : 1);
     r->rows = (uint64_t)MAX(span / r->step, 0);
-    buf_append(&r->name, name.data, name.len);
+    if (name.len > 0)
+        buf_append(&r->name, name.data, name.len);
+    else
+        buf_printf(&r->name, "__index_level_%zu__", position);
     return r->name.err;
+}
+
+/* Sets is_row_number of the column for the first level, unless the index has another level or a name.
+ * pyarrow also calls a named level __index_level_0__, if a column has the level's name. A second level
+ * is recognized without the metadata too, because other programs drop that when they copy a file. */
+static int mark_row_number(struct slice json, struct arrow_field *fields, uint32_t count,
+                           struct tg_errmsg *msg)
+{
+    struct arrow_field *column = find_column(fields, count, slice_str("__index_level_0__"));
+    const bool is_integer = column != NULL && column->value_type.kind == ARROW_NUMBER &&
+                            column->value_type.precision == 0 && column->unsupported == NULL;
+    struct json_doc *doc = NULL;
+    const struct json_value *entry;
+    struct json_iter iter;
+
+    if (!is_integer || find_column(fields, count, slice_str("__index_level_1__")) != NULL)
+        return 0;
+    const int err = parse_member(json, "\"columns\":", &doc, msg);
+
+    column->is_row_number = err == 0;
+    if (doc == NULL)
+        return err == TG_NOMEM ? err : 0; /* a column can have the name NaN */
+    for (json_iter_init(&iter, json_doc_root(doc)); json_iter_element(&iter, &entry);) {
+        const struct slice name = member(entry, "name");
+
+        if (slice_equal(member(entry, "field_name"), column->name))
+            column->is_row_number = name.len == 0 || slice_equal(name, column->name);
+    }
+    json_doc_close(doc);
+    return 0;
 }
 
 static int read_index(struct arrow_metadata *m, struct slice json, struct arrow_field *fields,
@@ -151,21 +186,24 @@ static int read_index(struct arrow_metadata *m, struct slice json, struct arrow_
     const struct json_value *level;
     struct json_iter iter;
     uint32_t ranges = 0;
+    const bool is_multi_index = doc != NULL && json_value_count(json_doc_root(doc)) > 1;
 
+    if (err == 0 && !is_multi_index)
+        err = mark_row_number(json, fields, count, msg);
     if (doc == NULL)
         return err;
     json_iter_init(&iter, json_doc_root(doc));
-    while (err == 0 && json_iter_element(&iter, &level)) {
+    for (size_t i = 0; err == 0 && json_iter_element(&iter, &level); i++) {
         const struct slice name = member(level, "name");
 
-        if (!slice_equal_str(member(level, "kind"), "range") || name.len == 0)
+        if (!slice_equal_str(member(level, "kind"), "range") || (name.len == 0 && !is_multi_index))
             continue;
         if (++ranges > ARROW_RANGES_MAX)
             err = tg_fail(msg, TG_UNSUPPORTED,
                           "its pandas index has over %d ranges; call reset_index() before writing",
                           ARROW_RANGES_MAX);
-        else if (find_column(fields, count, name) == NULL)
-            err = read_range(m, level, msg);
+        else if (name.len == 0 || find_column(fields, count, name) == NULL)
+            err = read_range(m, level, i, msg);
     }
     json_doc_close(doc);
     return err;

@@ -12,7 +12,7 @@
 
 enum { ARROW_RANGES_MAX = 32 };
 
-/* A named level of a pandas index, which no column stores. */
+/* A level of a pandas index that is data, but which no column stores. */
 struct arrow_range {
     struct buf name;
     int64_t start, step;
@@ -26,9 +26,9 @@ struct arrow_metadata {
     uint32_t range_count;
 };
 
-/* Reads a Schema table and adjusts the types of its fields. `assumed_zone` is the name of Spark's
- * zone if that is not recorded, or NULL. Returns 0, TG_NOMEM, or with a message TG_CORRUPT or
- * TG_UNSUPPORTED. Close the metadata even after an error. */
+/* Reads a Schema table and sets the types of its fields and is_row_number. `assumed_zone` is the name
+ * of Spark's zone if that is not recorded, or NULL. Returns 0, TG_NOMEM, or with a message TG_CORRUPT
+ * or TG_UNSUPPORTED. Close the metadata even after an error. */
 int arrow_metadata_read(struct arrow_metadata *metadata, struct flat_table schema,
                         const char *assumed_zone, struct arrow_field *fields, uint32_t count,
                         struct tg_errmsg *msg);

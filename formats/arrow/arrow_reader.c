@@ -94,14 +94,6 @@ int arrow_reader_check_column(const struct arrow_field *column, struct tg_errmsg
     return 0;
 }
 
-bool arrow_reader_is_row_number(const struct arrow_field *column)
-{
-    const bool is_integer = column->value_type.kind == ARROW_NUMBER &&
-                            column->value_type.precision == 0 && column->unsupported == NULL;
-
-    return is_integer && slice_equal_str(column->name, "__index_level_0__");
-}
-
 /* ---- Schemas ---- */
 
 static bool read_number(struct flat_table t, bool is_int, struct arrow_type *type)

@@ -44,8 +44,5 @@ int arrow_reader_next(struct arrow_reader *reader, struct slice input, size_t *u
                       struct tg_errmsg *msg);
 /* For a column that is to be loaded. Returns 0, or TG_UNSUPPORTED; see arrow_field.unsupported. */
 int arrow_reader_check_column(const struct arrow_field *column, struct tg_errmsg *msg);
-/* Whether the column is an unnamed pandas index of integers. It only numbers the rows, so a table needs no
- * column for it. Any other index is data. */
-bool arrow_reader_is_row_number(const struct arrow_field *column);
 
 #endif

@@ -225,7 +225,7 @@ static int match_columns(struct arrow_rows *a)
                            "'%.*s' would be ignored, so deleted rows would be loaded; list it in "
                            "the header 'columns', and use it in 'where' or 'delete'",
                            (int)name.len, name.data);
-        else if (!arrow_reader_is_row_number(column))
+        else if (!column->is_row_number)
             unused = column;
         if (unused == column && load_options_keeps_fields(a->options))
             return load_options_refuse_field(a->options, name, &a->reason);

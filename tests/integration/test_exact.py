@@ -431,8 +431,15 @@ def test_command_suggests_only_flags_that_can_help(c, tmp_path, exact, flag, sug
 def test_only_an_index_of_integers_is_ignored(c, tmp_path):
     table, index = create(c, "v INT"), "__index_level_0__"
     numbered, dated = ({"k": [1], "v": [1], index: [value]} for value in (7, datetime(2026, 1, 1)))
+    two_levels = pa.table(
+        numbered, metadata={"pandas": json.dumps({"index_columns": [index, "k"]})}
+    )
+    nan_as_name = pa.table(numbered, metadata={"pandas": '{"columns": [{"name": NaN}]}'})
     for encode, headers in (stream, ARROW), (parquet, PARQUET):
         c.load_ok(table, encode(numbered), headers | EXACT)
+        for data in two_levels, nan_as_name:
+            assert index in refusal(c, table, encode(data), headers | EXACT)
+            assert c.load_ok(table, encode(data), headers)["UnknownFieldNames"] == index
         assert index in refusal(c, table, encode(dated), headers | EXACT)
         assert c.load_ok(table, encode(dated), headers)["UnknownFieldNames"] == index
         (path := tmp_path / "file").write_bytes(encode(dated))

@@ -382,7 +382,8 @@ def test_ranges_in_an_index_of_several_levels(c, tmp_path):
     x = {"kind": "range", "name": "x", "start": 1, "stop": 3, "step": 1}
     y = {"kind": "range", "name": "y", "start": 9, "stop": 5, "step": -2}
     load("m", ["a", "b"], "s", x, x | {"name": None}, y)
-    assert c.sql("SELECT s, x, y FROM d.m ORDER BY s")["data"] == [["a", 1, 9], ["b", 2, 7]]
+    rows = c.sql("SELECT s, x, __index_level_2__, y FROM d.m ORDER BY s")["data"]
+    assert rows == [["a", 1, 1, 9], ["b", 2, 2, 7]]
     error = load("m", ["a", "b"], x, y | {"stop": 8}, status=1)
     assert "index 'y' has 1" in error and "--max-filter-ratio" not in error
     assert "--max-filter-ratio" in load("m", ["a" * (2 << 20), "b"], x, y, status=1)

@@ -3,6 +3,7 @@
 
 import datetime
 import itertools
+import json
 import re
 from decimal import Decimal
 from pathlib import Path
@@ -141,6 +142,23 @@ def test_keys(c, columns, key, clause):
 def test_unnamed_index(c, values, is_kept):
     definition = create_with_both(c, pa.table({"k": [1], "__index_level_0__": values}))
     assert ("__index_level_0__" in definition) == is_kept
+
+
+@pytest.mark.parametrize(
+    "other, levels, name, is_kept",
+    [
+        ("k", ["__index_level_0__"], None, False),
+        ("k", ["__index_level_0__"], "__index_level_0__", False),
+        ("k", ["__index_level_0__"], "k", True),  # the name of the index is that of a column
+        ("k", ["__index_level_0__", "k"], None, True),
+        ("__index_level_1__", None, None, True),
+    ],
+)
+def test_index_of_integers_that_is_data(c, other, levels, name, is_kept):
+    columns = [{"name": name, "field_name": "__index_level_0__"}, {"name": "k", "field_name": "k"}]
+    metadata = levels and {"pandas": json.dumps({"index_columns": levels, "columns": columns})}
+    data = pa.table({other: [1], "__index_level_0__": [7]}, metadata=metadata)
+    assert ("__index_level_0__" in create_with_both(c, data)) == is_kept
 
 
 @pytest.mark.parametrize(

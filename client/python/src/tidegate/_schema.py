@@ -5,6 +5,8 @@ A new table is the one that `tidegate load --create` makes of the same Arrow str
 cases in tests/integration/test_python_types.py checks both.
 """
 
+import contextlib
+import json
 import warnings
 from collections.abc import Sequence
 from typing import Any, NamedTuple
@@ -23,6 +25,7 @@ NO_SORT_KEYS = (*NO_KEYS, "STRING", "VARBINARY")
 REORDERED = "Created by tidegate load, which moved the key to the front"
 # A zone with daylight saving time could not store every instant.
 IN_UTC = "'row_ttl.seconds' = '0', 'row_ttl.time_zone' = 'UTC'"
+FIRST_LEVEL = "__index_level_0__"  # pyarrow's column for an index of pandas
 MERGE_ON_WRITE = "'enable_unique_key_merge_on_write' = 'true'"
 RESULT_TYPES = {
     "BOOLEAN": pa.bool_(),
@@ -69,7 +72,7 @@ def create_statement(
         raise ValueError(
             f"could not create table {name}: a partial update needs a unique key; name it with key"
         )
-    schema = pa.schema(field for field in schema if not _is_row_number(field))
+    schema = pa.schema(field for field in schema if not _is_row_number(field, schema))
     if len(schema) == 0:
         raise ValueError(
             f"could not create table {name}: the input has no columns; pass a frame that has them, "
@@ -120,9 +123,24 @@ def _check_distinct(name: TableName, columns: Sequence[str]) -> None:
         seen[folded] = column
 
 
-def _is_row_number(field: pa.Field) -> bool:
-    """Whether the field is an unnamed pandas index of integers, which a load leaves out."""
-    return field.name == "__index_level_0__" and types.is_integer(_stored_as(field.type))
+def pandas_metadata(schema: pa.Schema, key: str) -> list[Any]:
+    """Returns a list of the schema's metadata of pandas, or an empty one."""
+    with contextlib.suppress(KeyError, TypeError, ValueError):
+        return list(json.loads(schema.metadata[b"pandas"])[key])
+    return []
+
+
+def _is_row_number(field: pa.Field, schema: pa.Schema) -> bool:
+    """Whether the field is an unnamed pandas index with a single level of integers, which a load
+    leaves out. The server decides the same in formats/arrow/arrow_metadata.c."""
+    if field.name != FIRST_LEVEL or not types.is_integer(_stored_as(field.type)):
+        return False
+    if len(pandas_metadata(schema, "index_columns")) > 1 or "__index_level_1__" in schema.names:
+        return False
+    return not any(
+        column.get("field_name") == FIRST_LEVEL and column.get("name") not in (None, FIRST_LEVEL)
+        for column in pandas_metadata(schema, "columns")
+    )
 
 
 def _has_instants(kind: pa.DataType) -> bool:
