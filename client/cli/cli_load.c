@@ -312,17 +312,22 @@ static int load_detected(const struct cli_usage *usage, struct load_flags *f,
 
 /* ---- both forms ---- */
 
-/* Converts -H arguments to header lines. */
-static int add_headers(const struct cli_usage *usage, const struct string_list *list,
-                       struct buf *out)
+/* Converts -H arguments to header lines, except for a comment that load_files has to extend. */
+static int add_headers(const struct cli_usage *usage, struct load_flags *f, struct buf *out)
 {
+    const struct string_list *list = &f->headers;
+    const int comment = !f->raw && f->files.label != NULL ? find_header(list, "comment") : -1;
+
     for (size_t i = 0; i < list->count; i++) {
         const char *colon = strchr(list->items[i], ':');
 
         if (colon == NULL || colon == list->items[i] ||
             colon[1 + strspn(colon + 1, " \t")] == '\0' || strpbrk(list->items[i], "\r\n") != NULL)
             return cli_usage_error(usage, "-H '%s' is not name:value", list->items[i]);
-        buf_printf(out, "%s\r\n", list->items[i]);
+        if ((int)i == comment)
+            f->files.comment = colon + 1 + strspn(colon + 1, " \t");
+        else
+            buf_printf(out, "%s\r\n", list->items[i]);
     }
     return CLI_OK;
 }
@@ -377,7 +382,7 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
     cli_header(&lines, "columns", f->columns);
     cli_header(&lines, "where", f->where);
     cli_header(&lines, "partitions", f->partitions);
-    int rc = add_headers(usage, &f->headers, &lines);
+    int rc = add_headers(usage, f, &lines);
     const struct survey_options *survey = &f->files.survey;
 
     if (rc == CLI_OK && f->headers.count > 0)
@@ -390,8 +395,8 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
                              survey->format);
     f->files.overwrites = f->overwrite;
     /* Repeating an overwrite is harmless, and skipping it would keep rows loaded in between. */
-    f->files.identity =
-        f->overwrite ? random_u64(random_system()) : checksum64(lines.data, lines.len);
+    f->files.identity = f->overwrite && f->files.label == NULL ? random_u64(random_system())
+                                                               : checksum64(lines.data, lines.len);
     cli_header(&lines, "overwrite", f->overwrite ? "true" : NULL);
     cli_header(&lines, "max_filter_ratio", f->filter_ratio);
     cli_condition_headers(&lines, &f->condition);

@@ -18,12 +18,17 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
+#include "common/base/utf8.h"
+#include "common/catalog/commit_options.h"
 #include "common/proto/txn_2pc_response.h"
 #include "common/types/time_zone.h"
 #include "formats/text/load_options.h"
 
 enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
 enum { EVOLVE_ATTEMPTS = 16 };       /* each one that fails has lost to another change */
+enum { DIGEST_TEXT_BYTES = 32 };
+
+#define DIGEST_START "[files "
 
 struct file_load {
     const struct load_files_options *options;
@@ -449,6 +454,29 @@ static void add_exact_headers(const struct load_files_options *options, struct b
     cli_header(headers, "ignore_unknown_fields", options->survey.ignore_unknown ? "true" : NULL);
 }
 
+/* Prints the digest of the options and of the files' contents, in whichever order they are given. */
+static void print_digest(const struct file_load *job, char text[DIGEST_TEXT_BYTES])
+{
+    uint64_t sum = job->options->identity;
+
+    for (size_t i = 0; i < job->count; i++)
+        sum += checksum64(&job->uploads[i].file.digest, sizeof(struct digest));
+    snprintf(text, DIGEST_TEXT_BYTES, DIGEST_START "%016" PRIx64 "]", sum);
+}
+
+/* Adds the header `comment`, which ends with the digest for check_same_digest. The user's label does not
+ * say what the input was, and the comment is the only text that the server keeps with a commit. */
+static void add_comment(const struct file_load *job, struct buf *headers)
+{
+    const char *comment = job->options->comment != NULL ? job->options->comment : "";
+    char digest[DIGEST_TEXT_BYTES];
+
+    print_digest(job, digest);
+    const size_t len =
+        utf8_prefix_len(comment, strlen(comment), COMMIT_COMMENT_MAX - 1 - strlen(digest));
+    buf_printf(headers, "comment: %.*s %s\r\n", (int)len, comment, digest);
+}
+
 static bool send_files(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
@@ -463,6 +491,8 @@ static bool send_files(struct file_load *job)
         bytes += job->uploads[i].file.size;
         cli_header(&job->uploads[i].headers, "timezone", zone);
         add_exact_headers(options, &job->uploads[i].headers);
+        if (options->label != NULL)
+            add_comment(job, &job->uploads[i].headers);
         buf_printf(&job->uploads[i].headers,
                    "%stxn_id: %" PRIu64
                    "\r\ntwo_phase_commit: true\r\nreport_conversions: true\r\n",
@@ -713,6 +743,29 @@ static int check_same_size(struct file_load *job)
                    earlier.bytes, bytes);
 }
 
+/* Fails if the load that has the user's label has recorded the digest of another input. */
+static int check_same_digest(struct file_load *job)
+{
+    struct destination *d = &job->destination;
+    struct buf earlier = BUF_INIT;
+    char digest[DIGEST_TEXT_BYTES];
+    const int err = destination_earlier_comment(d, &earlier);
+    const char *comment = buf_cstr(&earlier);
+
+    TG_CHECK_MEMORY(comment != NULL);
+    print_digest(job, digest);
+    const bool differs = strstr(comment, DIGEST_START) != NULL && strstr(comment, digest) == NULL;
+    buf_close(&earlier);
+    if (err != 0 || !differs)
+        return err;
+    return tg_fail(
+        &d->msg, TG_REFUSED,
+        "nothing was loaded: label %s has stored an input with other contents or flags in table "
+        "%s.%s, and those rows stay; if this input corrects them, remove or replace "
+        "them, and give a new --label; if it only repeats them, do not load it again",
+        d->label, d->db, d->table);
+}
+
 static int run_job(struct file_load *job, const char *const *paths, size_t count)
 {
     const struct load_files_options *options = job->options;
@@ -745,7 +798,8 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
         return run_transaction(job);
     if (err != TG_EXISTS || (err = destination_check_loaded(d, options->label == NULL)) != 0)
         return err;
-    if (options->label != NULL && (err = check_same_size(job)) != 0)
+    if (options->label != NULL &&
+        ((err = check_same_size(job)) != 0 || (err = check_same_digest(job)) != 0))
         return err;
     if (options->label == NULL) /* only a derived label says what the input was */
         printf("Already loaded (label %s). To load it again, give a new --label.\n", d->label);

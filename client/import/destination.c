@@ -277,12 +277,10 @@ static bool note_replacement(void *data, const struct json_value *instant)
     return load->replaced_by != 0;
 }
 
-/* Fails if a TRUNCATE, an overwrite or a dropped partition may have removed the rows of the label.
- * The server says FINISHED then, so that a late retry does not bring rows back. But a user who
- * empties a table and loads the same file has chosen no label, and must not be told "Already loaded". */
-static int check_not_replaced(struct destination *d)
+/* Visits the instants of the table that have the label. */
+static int visit_label(struct destination *d,
+                       bool (*visit)(void *data, const struct json_value *instant), void *data)
 {
-    struct earlier_load load = {.partitions = BUF_INIT};
     char filter[4 * LABEL_BYTES + 16] = "label=";
     size_t len = strlen(filter);
 
@@ -290,7 +288,32 @@ static int check_not_replaced(struct destination *d)
         len +=
             (size_t)snprintf(filter + len, sizeof filter - len, "%s%c", *c == '_' ? "%5C" : "", *c);
     snprintf(filter + len, sizeof filter - len, "&limit=1");
-    int err = visit_instants(d, filter, note_load, &load);
+    return visit_instants(d, filter, visit, data);
+}
+
+static bool note_comment(void *data, const struct json_value *instant)
+{
+    const struct slice comment = json_value_text(json_value_get(instant, "comment"));
+
+    if (client_json_uint(instant, "version") == 0)
+        return false; /* an aborted attempt */
+    buf_append(data, comment.data, comment.len);
+    return true;
+}
+
+int destination_earlier_comment(struct destination *d, struct buf *comment)
+{
+    return visit_label(d, note_comment, comment);
+}
+
+/* Fails if a TRUNCATE, an overwrite or a dropped partition may have removed the rows of the label.
+ * The server says FINISHED then, so that a late retry does not bring rows back. But a user who
+ * empties a table and loads the same file has chosen no label, and must not be told "Already loaded". */
+static int check_not_replaced(struct destination *d)
+{
+    struct earlier_load load = {.partitions = BUF_INIT};
+    char filter[64];
+    int err = visit_label(d, note_load, &load);
 
     snprintf(filter, sizeof filter, "action=replacecommit&from=%" PRIu64, load.completed_us + 1);
     if (err == 0 && load.completed_us != 0)

@@ -57,6 +57,8 @@ int destination_check_unrestored(struct destination *destination);
 int destination_check_loaded(struct destination *destination, bool is_derived);
 /* For a label that destination_check_loaded has accepted. */
 int destination_earlier_size(struct destination *destination, struct load_size *size);
+/* Appends to `comment` that of the label's commit, if it has one. */
+int destination_earlier_comment(struct destination *destination, struct buf *comment);
 /* `operation` is "commit", "precommit" or "abort". Repeats the request if it gets no response. */
 int destination_end(struct destination *destination, const char *operation);
 /* Commits a precommitted transaction in that way, unless its table has changed since (TG_REFUSED). */

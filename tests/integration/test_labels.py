@@ -342,4 +342,8 @@ def test_label_and_comment_name_a_run(cluster, tmp_path):
     command = "tidegate", "load", "--url", c.address(), "d.t", path, "--label=a+b"
     tide.run(*command, "-H", "comment: the nightly run")
     assert "Already used" in tide.run(*command)
-    assert '"the nightly run"' in tide.run("tidegate", "timeline", "--url", c.address(), "d.t")
+    assert '"the nightly run [files ' in tide.run(
+        "tidegate", "timeline", "--url", c.address(), "d.t"
+    )
+    path.write_text("3\n")
+    assert "other contents" in tide.run(*command, status=1)

@@ -592,6 +592,19 @@ def test_label_of_another_input(tool):
         assert "this input has 8;" in tool.load("t", first, f"-lretry{i}", status=1)
 
 
+def test_label_of_a_corrected_input(tool):
+    first, second, corrected = "k,v\n1,a\n", "k,v\n2,b\n", "k,v\n2,c\n"
+    tool.load("t", [first, second], "--create", "-la_b", "-H", "comment: " + "é" * 200)
+    assert "Already used" in tool.load("t", [second, first], "-la_b")
+    error = tool.load("t", [first, corrected], "-la_b", status=1)
+    assert "label a_b has stored an input with other contents or flags in table d.t" in error
+    assert "or flags" in tool.load("t", [first, second], "-la_b", "--where", "k > 1", status=1)
+    for expected in "Loaded", "Already used":
+        assert expected in tool.load("t", first, "-lall", "--overwrite")
+    tool.c.load_ok("t", "300\tabc\n", {"label": "plain", "comment": "without a digest"})
+    assert "Already used" in tool.load("t", first, "-lplain")
+
+
 def test_running_again_after_a_partition_was_replaced(tool):
     tool.c.sql("CREATE DATABASE IF NOT EXISTS d")
     tool.c.sql(

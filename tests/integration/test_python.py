@@ -2,9 +2,11 @@
 """The Python package on a healthy cluster. test_python_faults.py has the failures, and
 engines/test_recipes.py has pandas, Polars and DuckDB."""
 
+import contextlib
 import datetime
 import io
 import itertools
+import json
 import math
 import os
 import sys
@@ -102,6 +104,86 @@ def test_label(client, t):
     assert keys(client, t) == []
 
 
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_label_of_a_corrected_batch(c, client, t, in_transaction):
+    label = t.replace(".", "-")
+
+    def load(data, label=label, **options):
+        """Returns whether the load was a repetition."""
+        if not in_transaction:
+            return client.load(t, data, label=label, **options).repeated
+        with contextlib.suppress(tidegate.AlreadyCommittedError):
+            with client.transaction("d", label=label) as txn:
+                txn.load(t, data, **options)
+            return False
+        return True
+
+    rows = frame(1, 2, width=200_000)  # several chunks of a body
+    assert not load(reader(rows), comment="é" * 200)
+    (instant,) = c.status(f"/api/d/{t[2:]}/_timeline?version=1")["instants"]
+    assert instant["comment"].startswith("é" * 100)
+    for same in rows, [rows[:1], rows[1:]], lambda: reader(rows), rows.select(["s", "k"]):
+        assert load(same, timeout=99)
+    corrected = frame(1, 3, width=200_000)
+    for other, options in [
+        (corrected, {}),
+        ([corrected], {}),
+        (reader(corrected), {}),
+        (rows.select(["k"]), {}),
+        (rows, {"where": "k > 1"}),
+    ]:
+        with pytest.raises(tidegate.RequestError, match="has stored an earlier batch, and this"):
+            load(other, **options)
+    assert keys(client, t) == [1, 2]
+
+    c.load_ok(t[2:], "7\tx\n", {"label": label + "-curl", "comment": "without a digest"})
+    assert load(frame(8), label + "-curl")
+
+
+def test_label_of_a_long_stream(client, t, monkeypatch):
+    """A load sends its comment before the rows, and a transaction after them."""
+    monkeypatch.setattr("tidegate._input.KEPT_BYTES_MAX", 1 << 19)
+    rows, corrected = (frame(*range(9), last, width=200_000) for last in (9, 10))
+    for is_repeated in False, True:
+        assert client.load(t, reader(rows), label="long").repeated == is_repeated
+    assert keys(client, t) == list(range(10))
+    assert client.load(t, rows, label="long").repeated
+    with client.transaction("d", label="long-txn") as txn:
+        txn.load(t, reader(rows))
+    assert client.load(t, reader(rows), label="long-txn").repeated
+    with pytest.raises(tidegate.RequestError, match="an earlier batch"):
+        client.load(t, reader(corrected), label="long-txn")
+
+
+@pytest.mark.parametrize(
+    "options, expected",
+    [
+        ({"overwrite": True}, [{"k": 2, "s": None}]),
+        ({"overwrite": True, "partitions": "*"}, [{"k": 2, "s": None}]),
+        ({"partial_columns": True, "columns": "k"}, [{"k": 1, "s": "x"}, {"k": 2, "s": "x"}]),
+        ({"merge_type": "DELETE", "if_version": 1}, [{"k": 1, "s": "x"}]),
+    ],
+)
+def test_digest_of_a_transaction_changes_no_rows(client, t, options, expected):
+    table = f"{t}_unique"
+    client.load(
+        table, frame(1, 2, width=1), create=True, key="k", partial_columns=True, columns="k,s"
+    )
+    with client.transaction("d", label=table[2:]) as txn:
+        txn.load(table, {"k": [2]}, **options)
+        txn.precommit()
+    assert client.read(table, order="key").to_pylist() == expected
+
+
+def test_transaction_with_a_label_loads_a_range_index(c, client):
+    t = new_table(c, "k BIGINT NOT NULL, s STRING")
+    index = {"kind": "range", "name": "k", "start": 5, "stop": 7, "step": 1}
+    data = pa.table({"s": ["a", "b"]}, metadata={"pandas": json.dumps({"index_columns": [index]})})
+    with client.transaction("d", label="range") as txn:
+        txn.load(t, data)
+    assert keys(client, t) == [5, 6]
+
+
 def test_label_after_a_truncation(client, t):
     """A late retry must not bring rows back."""
     client.load(t, frame(1), label="truncated")
@@ -182,7 +264,8 @@ def test_used_stream_empties_no_table(client, t):
 
 @pytest.mark.parametrize("kind", [BrokenPipeError, KeyboardInterrupt, ValueError])
 @pytest.mark.parametrize("in_transaction", [False, True])
-def test_exception_in_a_stream_commits_nothing(c, client, t, kind, in_transaction):
+def test_exception_in_a_stream_commits_nothing(c, client, t, kind, in_transaction, monkeypatch):
+    monkeypatch.setattr("tidegate._input.KEPT_BYTES_MAX", 1 << 20)  # that a load reads ahead
     label = t.replace(".", "-")
 
     def frames():
@@ -242,13 +325,16 @@ def test_transaction_with_a_committed_label(client, c, t):
     run(*loads)
     with pytest.raises(tidegate.AlreadyCommittedError):
         run(*loads)
-    with pytest.raises(tidegate.AlreadyCommittedError):
+    with pytest.raises(tidegate.RequestError, match="an earlier batch"):
         run(*loads, (t, frame(6)), where="k < 6")
     with client.transaction("d", label="night") as txn:
-        assert txn.load(other, frame(3)).repeated
+        for table, rows in loads[1], loads[0], loads[2]:
+            assert txn.load(table, rows).repeated
         with pytest.raises(tidegate.AlreadyCommittedError):
             txn.precommit()
     for changed, error in [
+        (loads[1:2], "an earlier batch"),
+        (((t, frame(3)), (other, frame(2)), loads[2]), "an earlier batch"),
         (loads[:2], f"3 rows in {t}, but this transaction has 1"),
         ((*loads, (other, frame(6))), f"1 rows in {other}, but this transaction has 2"),
         ((*loads, (unrelated, frame(6))), "did not load the same table"),

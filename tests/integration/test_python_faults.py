@@ -140,6 +140,30 @@ def test_transaction_is_repeated(c, proxy, client, t, label, lose):
     assert (txn.versions, keys(client, t)) == ({t[2:]: 1}, [1, 2, 3])
 
 
+def test_digest_survives_retries(proxy, client, t):
+    proxy.lose_response(LOAD)
+    assert client.load(t, reader(frame(1)), label="retried").repeated
+    with client.transaction("d", label="restarted") as txn:
+        txn.load(t, frame(2))
+        proxy.lose_response(b"comment=")
+        body = b'{"status": "Fail", "msg": "Failed to commit txn"}'  # so it starts once more
+        refusal = b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body)
+        proxy.edit_response(b"txn_operation: precommit", lambda _: refusal)
+        txn.precommit()
+    for label in "retried", "restarted":
+        with pytest.raises(tidegate.RequestError, match="an earlier batch"):
+            client.load(t, frame(3), label=label)
+    assert keys(client, t) == [1, 2]
+
+
+def test_digest_cannot_be_read(proxy, t):
+    client = tidegate.connect(proxy.address, retry_for=0.1)
+    proxy.lose_response(LOAD)
+    proxy.lose_response(b"/_timeline", stays_down=True)
+    with pytest.raises(tidegate.OutcomeUnknownError):  # UnavailableError would deny the commit
+        client.load(t, frame(1), label="unread")
+
+
 def test_label_commits_while_a_transaction_starts_again(c, proxy, client, t):
     other = new_table(c)
     label = "taken" + t[2:]

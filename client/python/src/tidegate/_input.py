@@ -8,6 +8,7 @@ and would commit as if it were everything. So a body always starts at the first 
 import contextlib
 import io
 import itertools
+import json
 import sys
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -15,7 +16,8 @@ from typing import Any, Protocol, TypeAlias
 
 import pyarrow as pa
 
-from ._schema import DECIMAL_DIGITS_MAX
+from ._digest import Digest
+from ._schema import DECIMAL_DIGITS_MAX, pandas_metadata
 from .errors import InputConsumedError
 
 CHUNK_BYTES = 256 << 10  # malloc would map larger buffers afresh each time, which doubles the cost
@@ -47,9 +49,13 @@ class Input:
 
     A frame is encoded again for each attempt, and a function is called again. Of any other input,
     the encoded chunks are kept as long as they fit into `keep_bytes`.
+
+    With `has_digest`, frames are hashed at once, and any other input while it is read.
     """
 
-    def __init__(self, data: Data, *, keep_bytes: int | None = None) -> None:
+    def __init__(
+        self, data: Data, *, keep_bytes: int | None = None, has_digest: bool = False
+    ) -> None:
         if isinstance(data, Mapping) or _is_frame(data):
             data = _as_table(data)
         is_repeatable = callable(data) or _is_in_memory(data)
@@ -61,6 +67,11 @@ class Input:
         self._iterator: Iterator[Any] = iter(())  # that the function returned last
         self._rows_min = 0  # that an earlier attempt has read
         self._first_rows: list[str] | None = None  # that the function returned, by column
+        self._digest = Digest()
+        self._hashes_while_reading = has_digest and not _is_in_memory(data)
+        if has_digest and _is_in_memory(data):
+            for batch in _batches(data):
+                self._digest.add(batch)
         self._open(data)
 
     def _open(self, data: Data) -> None:
@@ -82,7 +93,11 @@ class Input:
         self.rows = self.size = 0  # encoded so far; the size is in bytes
         self.is_exhausted = False
         self._kept: list[bytes] | None = []
-        self._unread = self._encode(itertools.chain([first], batches))
+        batches = itertools.chain([first], batches)
+        if self._hashes_while_reading:
+            self._digest = Digest()
+            batches = map(self._digest.add, batches)
+        self._unread = self._encode(batches)
 
     def _checking_start(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         """Yields the batches of a function, unless they begin with other rows than at its first call.
@@ -124,6 +139,17 @@ class Input:
             return first
         return itertools.chain([first], chunks)
 
+    def empty_body(self) -> bytes:
+        """Returns a body with the input's columns, including the ranges of an index, and no rows."""
+        levels = [
+            level | {"start": 0, "stop": 0} if isinstance(level, dict) else level
+            for level in pandas_metadata(self.schema, "index_columns")
+        ]
+        metadata = {"pandas": json.dumps({"index_columns": levels})}
+        sink = io.BytesIO()
+        pa.ipc.new_stream(sink, self.schema.with_metadata(metadata)).close()
+        return sink.getvalue()
+
     def count_rows(self) -> int:
         """Returns the number of rows, for which it may have to read the rest of the input."""
         if self.total_rows is not None:
@@ -132,6 +158,23 @@ class Input:
         for _ in self._unread:
             pass
         return self.rows
+
+    def digest(self) -> str:
+        """Returns the digest, for which it may have to read the rest of the input."""
+        if self._hashes_while_reading and not self.is_exhausted:
+            self.count_rows()
+        return self._digest.value()
+
+    def read_ahead(self) -> bool:
+        """Reads and keeps up to KEPT_BYTES_MAX of a stream, before the first call of `body`.
+        Returns whether the digest is known without reading more."""
+        if not self._hashes_while_reading:
+            return True
+        assert self._kept is not None
+        while not self.is_exhausted and self.size <= KEPT_BYTES_MAX:
+            self._kept.append(chunk := next(self._unread))
+            self.size += len(chunk)
+        return self.is_exhausted
 
     def _chunks(self, on_chunk: Callable[[], None]) -> Iterator[bytes]:
         yield from tuple(self._kept or ())

@@ -4,19 +4,23 @@
 import contextlib
 import re
 import uuid
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypeAlias
 
-from ._http import Transient, Transport, expect, route
+from ._digest import digest_of, stored_digest, with_digest
+from ._http import Transient, Transport, as_text, expect, route
 from ._input import Input, InputFailure
 from ._progress import Progress
 from ._schema import TableName
-from .errors import InputConsumedError, RequestError
+from .errors import Error, InputConsumedError, RequestError
 
 Exact: TypeAlias = bool | Literal["allow_rounding"]
 
 RESERVED_OPTIONS = {"format", "group_commit", "label", "two_phase_commit", "txn_id"}
 FILTERING_OPTIONS = {"max_filter_ratio", "partitions", "where"}
+# They may differ when a load is repeated, because they do not say which rows it is to store.
+UNCOMPARED_OPTIONS = {"comment", "exact", "if_unchanged_since", "if_version", "timeout"}
 # Doris's protocol names the transaction that has a label only in this message.
 LABEL_IN_USE = re.compile(r"relate to txn \[(\d+)\], status \[(PREPARE|PRECOMMITTED)\]")
 
@@ -84,9 +88,27 @@ class Load:
         """Whether the options let the server store fewer rows than the input has."""
         return any(self._options.get(name) is not None for name in FILTERING_OPTIONS)
 
+    @property
+    def comment(self) -> object:
+        return self._options.get("comment")
+
+    def digest(self) -> str:
+        """Returns the digest of the rows and the options. It may read the rest of the input."""
+        options = sorted(
+            (name, as_text(value))
+            for name, value in self._options.items()
+            if name not in UNCOMPARED_OPTIONS and value is not None
+        )
+        return digest_of([options, self.source.digest()])
+
+    def send_no_rows(self, **transaction: object) -> dict[str, Any]:
+        """Makes one attempt at an empty load with the same columns and options."""
+        target = route(*self.name, "_load", **self._options | transaction)
+        return expect(self._http.send("POST", target, body=self.source.empty_body()), "Status")
+
     def send(self, **transaction: object) -> dict[str, Any]:
         """Makes one attempt, and returns the response if it was a success."""
-        target = route(*self.name, "_load", **self._options, **transaction)
+        target = route(*self.name, "_load", **self._options | transaction)
         with contextlib.closing(Progress(str(self.name), self.source, self._progress)) as progress:
             try:
                 body = self.source.body(progress.update)
@@ -106,10 +128,13 @@ class Load:
         is_reusable = label is not None
         label = new_label() if label is None else label
         retry = self._http.retry(f"load {self.name}")
+        comment = self.comment
+        if is_reusable and self.source.read_ahead():  # the comment is sent before the rows
+            comment = with_digest(comment, transaction_digest([self]))
 
         def attempt() -> dict[str, Any] | None:
             if self.source.can_repeat:
-                return self.send(label=label)
+                return self.send(label=label, comment=comment)
             return self._recover(label) if retry.in_doubt else None
 
         try:
@@ -126,6 +151,13 @@ class Load:
         result = load_result(label, response)
         if result.repeated and is_reusable:
             self._check_same_size(result)
+            try:
+                earlier = stored_digest(self._http, self.name, result.version)
+            except Error as error:
+                if retry.in_doubt:  # the commit may be that of this call
+                    raise retry.unknown_outcome(label, error) from error
+                raise
+            check_same_digest(label, earlier, [self])
         return result
 
     def _recover(self, label: str) -> dict[str, Any] | None:
@@ -149,6 +181,25 @@ class Load:
                 f"version {earlier.version} of {self.name}, but this input has {rows}; load the "
                 "rows that the table lacks with another label"
             )
+
+
+def transaction_digest(loads: Sequence[Load]) -> str:
+    """Returns the digest of a transaction's loads, of which only the order within a table counts."""
+    ordered = sorted(loads, key=lambda load: load.name)
+    return digest_of([(load.name.table, load.digest()) for load in ordered])
+
+
+def check_same_digest(label: str, earlier: str | None, loads: Sequence[Load]) -> None:
+    """Raises RequestError if the label has committed with another digest than that of the loads."""
+    if earlier is not None and earlier != transaction_digest(loads):
+        tables = ", ".join(sorted({str(load.name) for load in loads}))
+        raise RequestError(
+            f"nothing was loaded into {tables}: label {label!r} has stored an earlier batch, and this "
+            "one differs from it in its values, columns, order of rows, options or tables. The "
+            "earlier batch stays. If this one corrects it, remove or replace the earlier rows, and "
+            "use another label. If it only repeats that batch, as in another order or with the "
+            "current time in a column, do not load it again"
+        )
 
 
 def _rules_out_a_commit(error: Exception) -> bool:

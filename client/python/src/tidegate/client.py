@@ -98,7 +98,8 @@ class Client:
                 but can be retried only within its first 64 MiB. To retry a larger one, pass a
                 function that builds a new one at each call.
             label: Names the batch, so that a later call with the same label stores nothing.
-                Values are not compared, so a corrected batch needs a new label.
+                That call raises RequestError if its data or options differ. Of a stream over
+                64 MiB, only the number of rows is compared, unless it is loaded in a transaction.
             create: Creates the table and its database if they are missing.
             key: The columns of the table's unique key. A new table without one keeps every row.
             exact: With True, the load fails unless each value and column is stored as given.
@@ -113,10 +114,10 @@ class Client:
 
         If `data` itself raises an exception, the load stores nothing and passes it on.
         """
-        load = Load(self._http, TableName.parse(table), Input(data), exact, progress, options)
-        schema = load.source.schema
-        is_new = _sql.ensure_table(self._http, load.name, schema, create, key, load.is_partial)
-        with _sql.reporting_new_table(load.name, is_new):
+        name, source = TableName.parse(table), Input(data, has_digest=label is not None)
+        load = Load(self._http, name, source, exact, progress, options)
+        is_new = _sql.ensure_table(self._http, name, source.schema, create, key, load.is_partial)
+        with _sql.reporting_new_table(name, is_new):
             return load.commit(label)
 
     def transaction(
@@ -128,7 +129,7 @@ class Client:
             db: The database.
             label: Names the transaction. If one with this label has committed, no rows are sent,
                 and the precommit or commit raises AlreadyCommittedError. If that transaction
-                lacked one of the tables, or had another number of rows, RequestError is raised.
+                had other tables, data or options, RequestError is raised.
             timeout: Seconds until the server aborts the transaction, unless it has precommitted.
             if_unchanged: The commit raises ConflictError if a table that the transaction loads has
                 changed since the precommit. What was read in between is then what is committed.

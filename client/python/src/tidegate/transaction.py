@@ -7,20 +7,32 @@ label, and sends all loads again. Only the last one is ever asked to commit.
 
 If the label has committed before, no rows are sent. That transaction may have had other tables or
 rows, so each load is compared with it, and only the precommit or commit reports the repetition.
+For that comparison, a transaction with the user's label ends with an empty load, whose comment has
+the digest of all loads. The server keeps only the first comment, so the other loads send none.
 """
 
 import contextlib
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from types import TracebackType
 from typing import Any, Literal, Self
 
 import pyarrow as pa
 
 from . import _read, _sql
+from ._digest import stored_digest, with_digest
 from ._http import Retry, Transient, Transport, error_message, expect, log, refusal, route
 from ._input import KEPT_BYTES_MAX, Data, Input
-from ._load import Exact, Load, LoadResult, label_in_use, load_result, new_label
+from ._load import (
+    Exact,
+    Load,
+    LoadResult,
+    check_same_digest,
+    label_in_use,
+    load_result,
+    new_label,
+    transaction_digest,
+)
 from ._schema import TableName
 from .errors import AlreadyCommittedError, Error, InputConsumedError, RequestError
 
@@ -60,11 +72,13 @@ class Transaction:
         self._condition = {"if_version": "precommit"} if if_unchanged else {}
         self._loads: list[Load] = []
         self._sent = 0  # how many of the loads the server's transaction has
+        self._has_sent_digest = False  # to the server's transaction
         self._must_restart = False
         self._may_have_begun = False
         self._has_failed = False
         self._is_repeated = False  # the label has committed, and `id` is that transaction's
         self._earlier_rows: dict[TableName, int] = {}  # of that transaction, where they are known
+        self._earlier_digest: str | None = None
         http.retry(f"begin transaction {self.label!r}").run(self._begin)
 
     def __enter__(self) -> Self:
@@ -95,7 +109,7 @@ class Transaction:
         with self._abandoning():
             name = self._name(table)
             kept = sum(load.source.kept_bytes for load in self._loads)
-            source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept)
+            source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept, has_digest=not self._owns_label)
             load = Load(self._http, name, source, exact, progress, options)
             is_new = not self._is_repeated and _sql.ensure_table(
                 self._http, name, source.schema, create, key, load.is_partial
@@ -186,7 +200,7 @@ class Transaction:
         self._require("read", "precommitted")
         return {**options, "txn_id": self.id}
 
-    # Each of the next six makes one attempt, and raises Transient if it should be repeated.
+    # Each of the next seven makes one attempt, and raises Transient if it should be repeated.
 
     def _begin(self) -> None:
         try:
@@ -220,21 +234,26 @@ class Transaction:
                 )
             self._abort()
             self._begin()
-            self._must_restart, self._sent = False, 0
+            self._must_restart, self._sent, self._has_sent_digest = False, 0, False
         response = {}
         for load in self._loads[self._sent :]:
             if self._is_repeated:
                 response = self._confirm(load.name)
                 self._sent += 1
                 continue
-            self._must_restart = True  # unless the load is known to be in the transaction
-            try:
-                response = load.send(txn_id=self.id, two_phase_commit=True)
-            except Transient as failure:
-                failure.may_have_applied = False  # this transaction will never commit
-                raise
-            self._must_restart = False
+            response = self._send(load.send, load.comment if self._owns_label else None)
             self._sent += 1
+        return response
+
+    def _send(self, send: Callable[..., dict[str, Any]], comment: object) -> dict[str, Any]:
+        """Adds one load to the server's transaction."""
+        self._must_restart = True  # unless the load is known to be in the transaction
+        try:
+            response = send(txn_id=self.id, two_phase_commit=True, comment=comment)
+        except Transient as failure:
+            failure.may_have_applied = False  # this transaction will never commit
+            raise
+        self._must_restart = False
         return response
 
     def _confirm(self, name: TableName) -> dict[str, Any]:
@@ -259,6 +278,9 @@ class Transaction:
             raise error or RequestError(f"could not load {name}: label {self.label!r} has expired")
         if "ExistingRows" in response:
             self._earlier_rows[name] = int(response["ExistingRows"])
+        if self._earlier_digest is None:
+            version = int(response.get("ExistingVersion", 0))
+            self._earlier_digest = stored_digest(self._http, name, version)
         return response
 
     def _advance(self, operation: str, **headers: str) -> dict[str, Any]:
@@ -266,8 +288,14 @@ class Transaction:
         self._send_loads()
         if self._is_repeated:
             self._check_same_sizes()
+            check_same_digest(self.label, self._earlier_digest, self._loads)
             self.state = "committed"
             raise AlreadyCommittedError(f"transaction {self.label!r} has already committed")
+        if self._loads and not self._owns_label and not self._has_sent_digest:
+            comment = next((load.comment for load in self._loads if load.comment), None)
+            comment = with_digest(comment, transaction_digest(self._loads))
+            self._send(self._loads[-1].send_no_rows, comment)
+            self._has_sent_digest = True
         response, error = self._request(operation, txn_id=str(self.id), **headers)
         if error is None or _reported_state(error) in ("committed", "visible"):
             return response
