@@ -128,6 +128,26 @@ static void take_next_name(struct mirror *m, struct mirror_table *table)
     table->is_unsaved = true;
 }
 
+/* TG_REFUSED if a table that is kept out of exports would be exported once it is copied under next_name.
+ * Such a copy is a new table to the cluster, which therefore cannot refuse it as it would a RENAME. */
+static int check_copy_under_next_name(struct mirror *m, const struct mirror_table *table)
+{
+    const bool is_stored =
+        mirror_table_has_original(table) && target_find(&m->target, table->name).id != 0;
+    bool is_unexported = false;
+    int err = target_check_excluded(&m->target, table->name, table->next_name);
+
+    if (err == 0 && is_stored)
+        err = target_is_unexported(&m->target, table->name, &is_unexported);
+    if (err != 0 || !is_unexported)
+        return err;
+    return tg_fail(&m->msg, TG_REFUSED,
+                   "could not give table %s the name %s: that needs a new copy, which would lose "
+                   "the property 'export' = 'false'; add both names to 'exclude_tables' of each "
+                   "export of the database, and then set that property to 'true'",
+                   table->name, table->next_name);
+}
+
 /* The name "" drops the table. One that cannot be renamed is dropped too, and then found as a new one. */
 static int follow_name(struct mirror *m, struct mirror_table *table, const char *name)
 {
@@ -150,6 +170,9 @@ static int follow_name(struct mirror *m, struct mirror_table *table, const char 
     const bool is_first_copy = table->staging != NULL && !mirror_table_has_original(table);
     const bool is_intact = id != 0 && target_find(&m->target, table->name).id == id;
     const bool can_rename = name[0] != '\0' && (is_intact || is_first_copy) && !is_taken(m, name);
+    const bool keeps_stored_table = (can_rename && is_intact) || has_next_name(m, table);
+    if (name[0] != '\0' && !keeps_stored_table && (err = check_copy_under_next_name(m, table)) != 0)
+        return fail_to_leave(m, table, err);
     if (!can_rename && !has_next_name(m, table))
         return remove_table(m, table);
     if (is_intact)

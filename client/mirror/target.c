@@ -8,6 +8,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/catalog/job.h"
 
 enum { PIECE_BYTES = 256 * 1024 };
 static const uint64_t LOAD_BYTES = UINT64_C(16) << 30; /* well below streaming_load_max_mb */
@@ -98,6 +99,59 @@ int target_count_buckets(struct target *t, const char *name, unsigned *buckets)
         ascii_copy(text, sizeof text, json_value_text(json_value_at(row, BUCKETS_COLUMN)));
         *buckets += (unsigned)strtoul(text, NULL, 10);
     }
+    return err;
+}
+
+int target_is_unexported(struct target *t, const char *name, bool *is_unexported)
+{
+    static const char property[] = "\n\"export\" = \"false\"";
+    const struct json_value *data;
+    const int err = show(t, "SHOW CREATE TABLE", name, &data);
+
+    *is_unexported = false;
+    JSON_FOR_EACH (row, err == 0 ? json_value_get(data, "data") : NULL) {
+        const struct slice text = json_value_text(json_value_at(row, 1));
+
+        *is_unexported |= memmem(text.data, text.len, property, strlen(property)) != NULL;
+    }
+    return err;
+}
+
+/* Applies target_check_excluded() to one row of SHOW EXPORT. */
+static int check_export(struct target *t, const struct json_value *row, const char *from,
+                        const char *to)
+{
+    enum { NAME_COLUMN = 1, PROPERTIES_COLUMN = 16 };
+    const struct slice name = json_value_text(json_value_at(row, NAME_COLUMN));
+    const struct slice text = json_value_text(json_value_at(row, PROPERTIES_COLUMN));
+    struct json_doc *properties = NULL;
+    int err = json_doc_parse(text.data, text.len, NULL, &properties, t->msg);
+
+    if (err != 0)
+        return tg_wrap(t->msg, err, "could not read the properties in SHOW EXPORT");
+    char *list = tg_must_strdup(client_json_str(json_doc_root(properties), "exclude_tables", ""));
+    const struct job job = {.lake.excluded = list};
+    if (job_excludes(&job, from) && !job_excludes(&job, to))
+        err = tg_fail(t->msg, TG_REFUSED,
+                      "could not give table %s the name %s: export %.*s leaves the table out by "
+                      "its name, and would then export it; first add the new name to the export's "
+                      "'exclude_tables', or remove the old name to export the table",
+                      from, to, (int)name.len, (const char *)name.data);
+    free(list);
+    json_doc_close(properties);
+    return err;
+}
+
+int target_check_excluded(struct target *t, const char *from, const char *to)
+{
+    const struct json_value *data;
+    int err = client_sql(t->client, t->db, "SHOW EXPORT", &data, t->msg);
+
+    if (err != 0)
+        return tg_wrap(t->msg, err, "SHOW EXPORT");
+    JSON_FOR_EACH (row, json_value_get(data, "data"))
+        if (err == 0)
+            err = check_export(t, row, from, to);
     return err;
 }
 

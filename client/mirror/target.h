@@ -27,6 +27,11 @@ int target_sql(struct target *target, const char *verb, const char *name, const 
 /* Appends a text that is equal for tables with the same columns, types and key, in the same order. */
 int target_describe(struct target *target, const char *name, struct buf *out);
 int target_count_buckets(struct target *target, const char *name, unsigned *buckets);
+/* Sets whether the table has the property "export" = "false". */
+int target_is_unexported(struct target *target, const char *name, bool *is_unexported);
+/* TG_REFUSED if an export of the database has the name `from` in exclude_tables, but not `to`. The cluster
+ * refuses RENAME by the same rule. Neither table needs to exist. */
+int target_check_excluded(struct target *target, const char *from, const char *to);
 /* Fetches the list that target_find() searches. */
 int target_list(struct target *target);
 void target_free_list(struct target *target);

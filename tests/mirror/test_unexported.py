@@ -1,0 +1,111 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A table that is kept out of the lake stays out when PostgreSQL renames it."""
+
+import contextlib
+import json
+from pathlib import Path
+
+import pytest
+
+import tide
+from mirrored import Mirrored
+from test_copy import OTHER, RANGE_ROWS, TABLE, assert_other_follows, copy_half
+
+pytestmark = pytest.mark.long
+
+SWAP = "ALTER TABLE t RENAME TO x; ALTER TABLE u RENAME TO t; ALTER TABLE x RENAME TO u"
+
+
+@pytest.fixture
+def m(postgres, node, monkeypatch):
+    monkeypatch.setenv(RANGE_ROWS, "3")
+    monkeypatch.setenv("TIDEGATE_TEST_MIRROR_LASTING_MS", "3600000")
+    with contextlib.closing(Mirrored(postgres, node)) as m:
+        m.use_proxy()
+        m.source(OTHER)
+        m.sync()
+        m.lake = Path(node.folder, "exports", m.db)
+        m.target(f"""CREATE EXPORT lake ON DATABASE TO '{m.lake}'
+            PROPERTIES ('interval' = '1', 'exclude_tables' = 't')""")
+        yield m
+
+
+def exclude(m, names):
+    m.target("PAUSE EXPORT lake")
+    m.target(f"ALTER EXPORT lake PROPERTIES ('exclude_tables' = '{names}')")
+    m.target("RESUME EXPORT lake")
+
+
+def wait_refused(m, text):
+    """Waits until the mirror has postponed the rename, or has wrongly gone on with it."""
+    tide.wait_until("it is decided", lambda: "table t is delayed" in m.log() or has_rows(m, "u"))
+    assert not has_rows(m, "u") and text in m.log()
+    assert_other_follows(m)
+
+
+def has_rows(m, table):
+    """Whether the table has the rows that t had at first."""
+    with contextlib.suppress(OSError):
+        return m.scan(table)[0].num_rows == 12
+    return False
+
+
+def exported(m):
+    """The names in a consistent set that is later than all that has happened so far."""
+    marker = f"marker{len(m.table_names())}"
+    m.source(f"CREATE TABLE {marker} (k int PRIMARY KEY)")
+
+    def read_set():
+        found = json.loads((m.lake / "_tidegate/set.json").read_text())
+        return marker in found["tables"] and {*found["tables"], *found["missing"]}
+
+    return tide.wait_until("the set has the new table", read_set)
+
+
+def test_rename_during_the_first_copy(m):
+    m.source(TABLE)
+    copy_half(m)
+    m.source("ALTER TABLE t RENAME TO u")
+    m.start()
+    wait_refused(m, "export lake leaves the table out")
+    assert m.reported("tables_incomplete") == {"t"} and m.states()["t"] == "copying"
+    exclude(m, "t, u")
+    m.wait_equal()
+    assert "u" not in exported(m)
+
+
+@pytest.mark.slow
+def test_rename_before_the_first_copy_stops_the_table(m, monkeypatch):
+    monkeypatch.setenv("TIDEGATE_TEST_MIRROR_LASTING_MS", "0")
+    m.source(TABLE, "ALTER TABLE t DROP CONSTRAINT t_pkey")
+    m.start()
+    tide.wait_until("it is skipped", lambda: m.states().get("t") == "skipped")
+    m.source("ALTER TABLE t RENAME TO u; ALTER TABLE u ADD PRIMARY KEY (k)")
+    tide.wait_until("it is decided", lambda: "leaves the table out" in m.log() or has_rows(m, "u"))
+    assert "u" not in exported(m) and m.reported("tables_stopped") == {"t"}
+    exclude(m, "")
+    m.wait_equal()
+    assert "u" in exported(m)
+
+
+def test_exchanged_names(m):
+    """The mirror drops one of the two tables, and copies it again."""
+    m.source(TABLE, "CREATE TABLE u (k int PRIMARY KEY)")
+    m.start()
+    m.wait_equal()
+    m.source(SWAP)
+    wait_refused(m, "export lake leaves the table out")
+    exclude(m, "u")
+    m.wait_equal()
+    assert "u" not in exported(m)
+
+
+def test_exchanged_names_keep_the_property(m):
+    m.source(TABLE, "CREATE TABLE u (k int PRIMARY KEY)")
+    m.start()
+    m.wait_equal()
+    m.target("ALTER TABLE t SET ('export' = 'false')")
+    exclude(m, "")
+    m.source(SWAP)
+    m.wait_equal()
+    assert exported(m) & {"t", "u"} == {"t"}
