@@ -332,7 +332,9 @@ def test_hidden_rows_are_reported(cluster):
     assert in_lake(c)
 
 
-@pytest.mark.parametrize("exported, dropped", [("t", "TABLE d.t"), ("DATABASE", "DATABASE d")])
+@pytest.mark.parametrize(
+    "exported, dropped", [("t", "TABLE d.t"), ("t", "DATABASE d"), ("DATABASE", "DATABASE d")]
+)
 def test_files_of_a_purged_table_are_reported(cluster, exported, dropped):
     c = start(cluster)
     export(c, exported)
@@ -342,10 +344,14 @@ def test_files_of_a_purged_table_are_reported(cluster, exported, dropped):
     tide.wait_until("a task has found the files", lambda: has_problem(c, "export_failing"))
     wait_cause(c, t="export e has the files of the purged table")
     assert in_lake(c) and c.leader().metric("tidegate_erasure_overdue_tables") == 1
-    if dropped == "TABLE d.t":
-        assert "delete that folder" in str(c.sql("SHOW EXPORT FOR d.e"))
-        c.sql("STOP EXPORT d.e")
-        wait_cause(c)
+    [db] = {
+        t["db"] for p in c.status("/api/status")["problems"] for t in p["tables"] if "name" in t
+    }
+    assert "delete that folder" in str(c.sql(f"SHOW EXPORT FOR {db}.e"))
+    c.sql(f"RESUME EXPORT {db}.e")
+    assert causes(c)
+    c.sql(f"STOP EXPORT {db}.e")
+    wait_cause(c)
 
 
 @pytest.mark.long

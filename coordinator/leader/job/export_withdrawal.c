@@ -9,7 +9,7 @@
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/state/txn_access.h"
 
-/* For how long the exports of a purged database, which no statement can stop, are retried. */
+/* For how long the exports of a purged database are retried, unless their files await erasure. */
 enum { EXPORT_ORPHAN_MS = 3600000 };
 
 /* The live table with this name in the job's database, unless that is the job's own table. */
@@ -97,6 +97,8 @@ bool export_may_end(const struct job_view *view, const struct job *job)
     if (slot->failures == 0)
         return planner->round.is_done && !has_unerased_files &&
                slot->started_ms >= planner->round.late_until_ms;
+    if (export_unerased_table(job) != NULL) /* the status reports the files only through this job */
+        return false;
     return job->lake.progress.number == 0 ||
            (catalog_stored_database(&view->state->catalog, job->db) == NULL &&
             view->now_ms >= planner->round.failing_since_ms + EXPORT_ORPHAN_MS);

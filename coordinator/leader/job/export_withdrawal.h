@@ -9,7 +9,7 @@
 /* Chooses the work of the next task of a table's export. A change makes that task due at once. */
 void export_update_work(const struct job_view *view, struct job_planner *planner);
 
-/* Whether an export may end: its table is withdrawn for good and no files await erasure, or further
+/* Whether an export may end: no files await erasure, and either its table is withdrawn for good or further
  * attempts are useless. */
 bool export_may_end(const struct job_view *view, const struct job *job);
 

@@ -225,7 +225,10 @@ static void add_object(struct status_source *source, const struct catalog *catal
         source->capacity = MAX(16, 2 * source->capacity);
         facts->objects = tg_must_reallocarray(facts->objects, source->capacity, sizeof object);
     }
-    (void)snprintf(object.db, sizeof object.db, "%s", db != NULL ? db->name : "(purged)");
+    if (db != NULL)
+        (void)snprintf(object.db, sizeof object.db, "%s", db->name);
+    else
+        export_name_purged_db(db_of_object, object.db);
     if (object.table[0] == '\0')
         (void)snprintf(object.table, sizeof object.table, "%s", table != NULL ? table->name : "*");
     object.is_for_admins |= !table_is_live(table) || db_of_object == SYSTEM_DB_ID;

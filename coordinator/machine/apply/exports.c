@@ -160,6 +160,11 @@ const char *export_unerased_table(const struct job *job)
                                    : NULL;
 }
 
+void export_name_purged_db(db_id db, char name[NAME_BYTES])
+{
+    snprintf(name, NAME_BYTES, "purged_db_%" PRIu64, db);
+}
+
 static void add_stale(struct stale_tables *stale, const char *name, bool is_overdue)
 {
     struct stale_table *added = &stale->list[stale->count++];

@@ -48,6 +48,9 @@ int export_check_rename(const struct state *state, db_id db, const char *from, c
 void export_note_purge(struct state *state, const struct table *table);
 /* The last name of the purged table if export_note_purge has marked the job, or NULL. */
 const char *export_unerased_table(const struct job *job);
+/* Writes the name under which the status and statements refer to a purged database that still has
+ * exports. The former name is not kept, and may belong to another database. */
+void export_name_purged_db(db_id db, char name[NAME_BYTES]);
 /* Lists the tables of `db` that are overdue at elapsed_ms, and the incomplete ones that the export does not
  * leave out. The list is sorted, and has only ANY_TABLE if they are too many. The caller closes it. */
 struct stale_tables export_list_stale(const struct database *db, const struct job *database,

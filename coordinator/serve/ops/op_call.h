@@ -210,6 +210,9 @@ op_step op_set_view, op_send_view;
 void op_show_transactions(struct op_call *call);
 void op_change_jobs(struct op_call *call);
 bool op_owns_job(const struct op_call *call, const struct job *job);
+/* Like op_find_db, but an administrator's statement on exports may also name a purged database that
+ * still has some; see export_name_purged_db. */
+int op_find_db_of_jobs(const struct op_call *call, db_id *id, struct tg_errmsg *msg);
 /* True if the statement selects the job, and the user has one of the privileges on its tables. */
 bool op_selects_job(const struct op_call *call, const struct job *job, uint32_t any_of);
 void op_change_user(struct op_call *call);

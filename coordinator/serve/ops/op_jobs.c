@@ -58,12 +58,12 @@ static int authorize_export(const struct op_call *call, const struct job *job, c
 
 /* Finds the export that the statement changes. Whoever may alter the table may halt it, but only its owner
  * and administrators may make it send rows. */
-static int find_export(const struct op_call *call, const struct database *db,
-                       const struct job **found, struct tg_errmsg *msg)
+static int find_export(const struct op_call *call, db_id db, const struct job **found,
+                       struct tg_errmsg *msg)
 {
     const struct state *state = op_state(call);
     const struct statement *stmt = &call->stmt;
-    const struct job *job = *found = jobs_named(&state->jobs, EXPORT_JOB, db->id, stmt->job.name);
+    const struct job *job = *found = jobs_named(&state->jobs, EXPORT_JOB, db, stmt->job.name);
     const struct table *table =
         job != NULL ? catalog_table_by_id(&state->catalog, job->targets[0].table) : NULL;
     const char *name = table != NULL ? table->name : ""; /* which stands for the whole database */
@@ -71,7 +71,7 @@ static int find_export(const struct op_call *call, const struct database *db,
     if (job == NULL || !op_selects_job(call, job, PRIV_ALL))
         return fail_unknown(stmt, msg);
     if (stmt->kind == STATEMENT_CONTROL_JOBS && stmt->job.state != JOB_RUNNING)
-        return op_owns_job(call, job) ? 0 : op_authorize(call, PRIV_ALTER, db->name, name, msg);
+        return op_owns_job(call, job) ? 0 : op_authorize(call, PRIV_ALTER, call->db, name, msg);
     return op_owns_job(call, job) ? authorize_export(call, job, name, msg)
                                   : op_authorize(call, PRIV_ADMIN, "", "", msg);
 }
@@ -138,7 +138,7 @@ static int build_alter(const struct op_call *call, const struct database *db, st
         jobs_named(&op_state(call)->jobs, ROUTINE_LOAD, db->id, call->stmt.job.name);
 
     if (call->stmt.job.kind == EXPORT_JOB) {
-        const int err = find_export(call, db, &old, msg);
+        const int err = find_export(call, db->id, &old, msg);
 
         if (err != 0)
             return err;
@@ -235,8 +235,8 @@ static int choose_owner(const struct op_call *call, struct job *job, struct tg_e
     return 0;
 }
 
-static int build_control(const struct op_call *call, const struct database *db,
-                         struct command_job_control *control, struct tg_errmsg *msg)
+static int build_control(const struct op_call *call, db_id db, struct command_job_control *control,
+                         struct tg_errmsg *msg)
 {
     const struct jobs *jobs = &op_state(call)->jobs;
     const struct job *named = &call->stmt.job;
@@ -421,13 +421,17 @@ static int propose_job(struct op_call *call, struct tg_errmsg *msg)
     return err;
 }
 
-static int propose_control(struct op_call *call, const struct database *db, struct tg_errmsg *msg)
+static int propose_control(struct op_call *call, struct tg_errmsg *msg)
 {
     struct command command = {.type = COMMAND_LOAD_JOB_CONTROL,
                               .job_control = {.key = call->key, .state = call->stmt.job.state}};
+    db_id db = 0;
+    int err = op_find_db_of_jobs(call, &db, msg);
 
+    if (err != 0)
+        return err;
     command.job_control.jobs = tg_must_calloc(op_state(call)->jobs.count + 1, sizeof(uint64_t));
-    const int err = build_control(call, db, &command.job_control, msg);
+    err = build_control(call, db, &command.job_control, msg);
     if (err == 0)
         op_submit(call, &command);
     command_close(&command);
@@ -445,9 +449,11 @@ static int propose(struct op_call *call, struct tg_errmsg *msg)
         return 0;
     }
     call->request.done = on_applied;
+    if (call->stmt.kind == STATEMENT_CONTROL_JOBS)
+        return propose_control(call, msg);
     int err = op_find_db(call, &db, msg);
-    if (err != 0 || call->stmt.kind == STATEMENT_CONTROL_JOBS)
-        return err != 0 ? err : propose_control(call, db, msg);
+    if (err != 0)
+        return err;
     record_close(job_record, job); /* of an attempt that needed the archive */
     err =
         (call->stmt.kind == STATEMENT_CREATE_JOB ? build_create : build_alter)(call, db, job, msg);

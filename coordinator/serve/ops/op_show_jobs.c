@@ -60,14 +60,49 @@ bool op_owns_job(const struct op_call *call, const struct job *job)
     return users_is_owner(&op_state(call)->users, call->user, job->owner, job->created_us);
 }
 
+/* Whether the job is an export of a purged database, and an administrator's statement names that
+ * database. A live database with the same name takes precedence. */
+static bool names_purged_db(const struct op_call *call, const struct job *job)
+{
+    const struct state *state = op_state(call);
+    char name[NAME_BYTES];
+
+    if (job->kind != EXPORT_JOB || call->stmt.job.kind != EXPORT_JOB ||
+        catalog_stored_database(&state->catalog, job->db) != NULL)
+        return false;
+    export_name_purged_db(job->db, name);
+    return strcmp(name, call->db) == 0 && catalog_database(&state->catalog, name) == NULL &&
+           users_allow(&state->users, call->user, PRIV_ADMIN, "", "");
+}
+
+int op_find_db_of_jobs(const struct op_call *call, db_id *id, struct tg_errmsg *msg)
+{
+    const struct jobs *jobs = &op_state(call)->jobs;
+    const struct database *db = NULL;
+    const int err = op_find_db(call, &db, msg);
+
+    if (err == 0) {
+        *id = db->id;
+        return 0;
+    }
+    for (uint32_t i = 0; i < jobs->count; i++) {
+        if (names_purged_db(call, &jobs->list[i])) {
+            *id = jobs->list[i].db;
+            return 0;
+        }
+    }
+    return err;
+}
+
 bool op_selects_job(const struct op_call *call, const struct job *job, uint32_t any_of)
 {
     const struct statement *stmt = &call->stmt;
     const struct database *db = catalog_database_by_id(&op_state(call)->catalog, job->db);
     const char *db_name = selected_db(call);
+    const bool selects_db =
+        db != NULL ? db_name == NULL || strcmp(db_name, db->name) == 0 : names_purged_db(call, job);
 
-    return job->kind == stmt->job.kind && db != NULL &&
-           (db_name == NULL || strcmp(db_name, db->name) == 0) &&
+    return job->kind == stmt->job.kind && selects_db &&
            (stmt->job.name[0] == '\0' || strcmp(stmt->job.name, job->name) == 0) &&
            (stmt->filter != STATEMENT_FILTER_LIKE ||
             like_matches(stmt->pattern, job->name, false)) &&
@@ -511,6 +546,7 @@ static struct row row_of(const struct op_call *call, const struct job *job)
 {
     const struct state *state = op_state(call);
     const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
+    const struct database *db = catalog_database_by_id(&state->catalog, job->db);
 
     return (struct row){
         .call = call,
@@ -518,7 +554,7 @@ static struct row row_of(const struct op_call *call, const struct job *job)
         .job = job,
         .planner = planner_of(call, job),
         .state = state_name(call, job),
-        .db = catalog_database_by_id(&state->catalog, job->db)->name,
+        .db = db != NULL ? db->name : call->db,
         .table = table != NULL           ? table->name
                  : job->lake.is_database ? "*"
                                          : job->targets[0].name,
@@ -543,12 +579,12 @@ int op_list_jobs(const struct op_call *call, struct result *out, struct tg_errms
     const struct jobs *jobs = &op_state(call)->jobs;
     const struct statement *stmt = &call->stmt;
     void (*print)(const struct row *row, struct result *out) = print_routine;
-    const struct database *db;
+    db_id db = 0;
     uint32_t count = 0;
 
     if (selected_db(call) != NULL) {
         int err = op_authorize(call, NEED_ANY, selected_db(call), "", msg);
-        if (err != 0 || (err = op_find_db(call, &db, msg)) != 0)
+        if (err != 0 || (err = op_find_db_of_jobs(call, &db, msg)) != 0)
             return err;
     }
     struct row *rows = tg_must_calloc(jobs->count + jobs->ended_count + 1, sizeof *rows);

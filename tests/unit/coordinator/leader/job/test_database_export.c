@@ -431,6 +431,42 @@ static void test_a_purged_table_keeps_its_job_until_its_files_are_deleted(void *
     assert_int_equal(jobs()->count, 2);
 }
 
+/* Runs the statement that consists of `verb` and the export e of a purged database. */
+static void expect_of_purged(const char *verb, db_id db, const char *part)
+{
+    char statement[128];
+
+    snprintf(statement, sizeof statement, "%s purged_db_%lu.e", verb, db);
+    expect(statement, part);
+}
+
+static void test_unerased_files_keep_the_failing_export_of_a_purged_database(void **state)
+{
+    (void)state;
+    start();
+    const db_id db = jobs()->list[0].db;
+    sql("ALTER TABLE t SET ('erasure_seconds' = '100')");
+    sql("DROP DATABASE d FORCE");
+    fail_table("t", TASK_FAILED);
+    fail_table("u", TASK_FAILED);
+    fake_clock_advance_ms(&f.scene.clock, 2 * 3600 * 1000);
+    assert_null(task_of(""));
+    assert_int_equal(jobs()->count, 3);
+    fail_table("t", TASK_FAILED);
+    expect_of_purged("SHOW ALL EXPORT FOR", db, "s3://b/d/t");
+    expect_of_purged("SHOW EXPORT FOR", db, "broken");
+    expect_of_purged("STOP EXPORT", db + 1, "Unknown database");
+    expect_of_purged("STOP ROUTINE LOAD FOR", db, "Unknown database");
+
+    sql("CREATE USER ann IDENTIFIED BY 'pw'");
+    sql("GRANT SELECT_PRIV, ALTER_PRIV ON *.* TO ann");
+    f.user = "ann";
+    expect_of_purged("STOP EXPORT", db, "Unknown database");
+    f.user = "root";
+    expect_of_purged("STOP EXPORT", db, "exec_status");
+    assert_int_equal(jobs()->count, 0);
+}
+
 static bool can_read(table_id table, uint64_t job)
 {
     const struct msg_read_point request = {.by_id = {.table = table, .user = "root", .job = job}};
@@ -540,6 +576,7 @@ int main(void)
         TEST(test_a_name_keeps_its_erasure_deadline),
         TEST(test_names_are_sent_again_when_an_alias_joins_the_set),
         TEST(test_a_purged_table_keeps_its_job_until_its_files_are_deleted),
+        TEST(test_unerased_files_keep_the_failing_export_of_a_purged_database),
         TEST(test_only_its_export_reads_a_dropped_table),
         TEST(test_the_first_round_has_all_of_many_tables),
         TEST(test_it_needs_privileges_on_the_database),
