@@ -54,6 +54,7 @@ struct txn_call {
     struct stored_load stored; /* by the transaction that has the label of a begin */
     uint64_t until_ms;         /* deadline of the wait */
     bool waiting;         /* for VISIBLE or for admission; no proposal or search is in flight */
+    bool is_searching;    /* a load's begin whose label is being looked up in the archive */
     bool delayed;         /* a begin that back-pressure has held back */
     uint64_t arrived_ms;  /* of a begin */
     bool all_partitions;  /* likewise */
@@ -190,6 +191,7 @@ static void on_fetched(void *data, int err, const char *error, const struct txn 
 
     if (free_if_orphaned(call))
         return;
+    call->is_searching = false;
     if (err != 0) {
         /* A participant must keep asking until it knows the outcome of its load (rule 11: an
          * unknown outcome is not a failure). */
@@ -233,6 +235,33 @@ static void search_label(struct txn_call *call, db_id db, const char label[LABEL
     txn_search(call->manager->archive, state_of(call), &query, done, call);
 }
 
+static void respond_to_begin(struct txn_call *call, const struct apply_result *result,
+                             const struct txn *txn);
+
+/* If an earlier attempt of a load's begin is still searching, makes that search respond to this attempt,
+ * frees the call and returns true. A participant repeats a begin after two seconds. With a search for each
+ * attempt, it would never get the result of a slower search, and would make the archive slower still. */
+static bool join_search(struct txn_call *call)
+{
+    const struct request_key *key = &call->command.begin.key;
+    struct txn_call *earlier = call->manager->calls;
+
+    while (earlier != NULL &&
+           !(earlier->is_searching && request_key_equal(&earlier->command.begin.key, key)))
+        earlier = earlier->next;
+    if (earlier == NULL)
+        return false;
+    txn_manager_done *const done = earlier->done;
+    void *const data = earlier->data;
+
+    earlier->done = call->done;
+    earlier->data = call->data;
+    call->done = done;
+    call->data = data;
+    fail_call(call, TG_BUSY, TG_ERRMSG("the label is still being looked up in the archive"));
+    return true;
+}
+
 static void fetch(struct txn_call *call)
 {
     const struct state *state = state_of(call);
@@ -243,6 +272,11 @@ static void fetch(struct txn_call *call)
         txn_search(call->manager->archive, state, &query, on_fetched_by_id, call);
         return;
     }
+    const bool is_of_load = call->respond == respond_to_begin;
+
+    if (is_of_load && join_search(call))
+        return;
+    call->is_searching = is_of_load;
     struct command_begin *begin = &call->command.begin;
     const struct database *db = catalog_database(&state->catalog, begin->db);
     /* The search also covers the finished transactions in memory, so the verdict stays valid until

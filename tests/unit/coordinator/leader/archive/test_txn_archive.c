@@ -416,6 +416,42 @@ static void test_stale_verdict_is_refused(void **state)
     assert_int_equal(await(f), TG_EXISTS); /* that transaction wrote no table */
 }
 
+static void on_attempt_done(void *data, int err, const struct tg_errmsg *error, struct slice header)
+{
+    (void)error;
+    (void)header;
+    *(int *)data = err;
+}
+
+/* The participant repeats its begin during each read, and waits only for its latest attempt. */
+static void test_retries_of_a_begin_share_a_search(void **state)
+{
+    enum { ATTEMPTS = 2, PENDING = 1 };
+    struct fixture *f = *state;
+    struct msg_txn_begin message;
+    int results[ATTEMPTS + 1] = {PENDING, PENDING, PENDING};
+
+    load(f, "a", "commit");
+    load(f, "b", "abort");
+    archive_all(f);
+    start_begin(f, 51, "b", 0); /* another load, which keeps its own search */
+    struct memory_operation *other = hold_read(f);
+    coordinator_scene_begin(&f->scene, 1, 50, "a", true, &message);
+    txn_manager_begin(f->txns, &message, on_attempt_done, &results[0]);
+    for (int i = 1; i <= ATTEMPTS; i++) { /* the label, and then its record */
+        struct memory_operation *read = hold_read(f);
+
+        txn_manager_begin(f->txns, &message, on_attempt_done, &results[i]);
+        fake_consensus_run(f->scene.fake);
+        assert_null(f->archive.pending);
+        assert_int_equal(results[i - 1], TG_BUSY);
+        memory_archive_complete(read, 0);
+    }
+    assert_int_equal(results[ATTEMPTS], TG_LABEL_EXISTS);
+    memory_archive_complete(other, 0);
+    assert_int_equal(await(f), 0);
+}
+
 static void test_eviction_during_a_search(void **state)
 {
     struct fixture *f = *state;
@@ -790,6 +826,7 @@ int main(void)
         TEST(test_unreachable_archive_gives_no_outcome),
         TEST(test_retried_abort_spares_a_reused_label),
         TEST(test_stale_verdict_is_refused),
+        TEST(test_retries_of_a_begin_share_a_search),
         TEST(test_eviction_during_a_search),
         TEST(test_eviction_in_the_batch_of_a_retry),
         TEST(test_expired_label_is_free_but_still_known),
