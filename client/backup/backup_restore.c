@@ -584,7 +584,7 @@ static int import_labels(struct restore *r, const struct json_value *file)
                : 0;
 }
 
-/* ---- Views and jobs ---- */
+/* ---- Views, jobs and writers ---- */
 
 static int import_view(struct restore *r, const struct json_value *view)
 {
@@ -604,6 +604,32 @@ static int import_job(struct restore *r, const struct json_value *job)
     return err != 0 ? tg_wrap(r->session.msg, err, "could not restore %s %s.%s",
                               backup_text(job, "kind"), r->target->name, backup_text(job, "name"))
                     : 0;
+}
+
+/* Repeats a writer's declaration, so that the status reports a writer that does not resume. */
+static int import_freshness(struct restore *r, const struct json_value *table)
+{
+    const struct json_value *freshness = json_value_get(table, "freshness");
+    const char *db = r->target->name, *name = backup_text(table, "name");
+    struct buf body = BUF_INIT;
+    struct tg_errmsg text;
+
+    if (freshness == NULL)
+        return 0;
+    json_value_print(freshness, &body);
+    TG_CHECK_MEMORY(body.err == 0);
+    backup_session_target(&r->session, name, "_freshness");
+    const int err = backup_session_call(&r->session, "POST", buf_slice(&body));
+    buf_close(&body);
+    if (err != 0)
+        return tg_wrap(r->session.msg, err, "could not restore the writer's declaration on %s.%s",
+                       db, name);
+    tg_fail(&text, 0,
+            "table %s.%s keeps its writer's declaration of freshness; if no writer will resume "
+            "here, run: tidegate clear-writer %s.%s",
+            db, name, db, name);
+    r->options->notice(text.text);
+    return 0;
 }
 
 /* ---- The steps ---- */
@@ -653,6 +679,8 @@ static int complete_database(struct restore *r)
         err = for_each(r, r->manifest->files, import_labels);
     if (err == 0 && is_of_cluster(r))
         err = for_each(r, json_value_get(r->manifest->snapshot, "jobs"), import_job);
+    if (err == 0)
+        err = for_each(r, json_value_get(r->target->snapshot, "tables"), import_freshness);
     return err;
 }
 
@@ -661,8 +689,8 @@ static int drop_staging(struct restore *r)
     return drop_database(r, r->target->staging);
 }
 
-/* Labels come late, because they start to expire. A user owns only labels and jobs that are newer than
- * the user. */
+/* Labels and deadlines come late, because they start to expire. A user owns only labels and jobs that are
+ * newer than the user. */
 static int fill_staging(struct restore *r)
 {
     int err = for_each_target(r, create_staging);

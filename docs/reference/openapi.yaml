@@ -3580,6 +3580,7 @@ components:
         has_tombstones: {type: boolean}
         feature_level: {type: integer, description: The lowest that can store the definition}
         timestamp_zone: {type: string, description: The cluster's zone if TIMESTAMP values depend on it}
+        freshness: {type: object, description: For `_freshness`; present if a writer has declared on the table}
         definition: {type: string}
         properties: {type: string}
         dynamic_properties: {type: string}

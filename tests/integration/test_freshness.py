@@ -2,6 +2,7 @@
 """A writer's deadline and incomplete tables, in the status, the metrics and set.json."""
 
 import json
+import re
 
 import pytest
 
@@ -58,6 +59,35 @@ def test_life_of_a_declaration(cluster):
     wait_problems(c, tables_incomplete={"a [2J b"})
     assert "removed" in tide.run("tidegate", "clear-writer", "d.t", "--url", c.address())
     wait_problems(c)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("scope", [["-D", "d"], ["--all"]])
+def test_a_restore_keeps_declarations(cluster, tmp_path, scope):
+    def backup(verb):
+        return tide.run("tidegate", "backup", verb, "--url", c.address(), *scope, tmp_path / "b")
+
+    def post(table, **body):
+        route = f"/api/d/{table}/_freshness"
+        return tide.request(c.address(), "POST", route, json.dumps(body)).json()["data"]
+
+    c = create_tables(cluster(1, 1))
+    for table in "undeclared", "listing":
+        c.create_table(table, "k INT")
+    post("t", within_s=1)
+    post("secret", within_s=9000)
+    post("listing", incomplete=[{"table": "a", "reason": "why", "stopped": True}, {"table": "b"}])
+    reported = {"writer_overdue": {"t"}, "tables_stopped": {"a"}, "tables_incomplete": {"b"}}
+    wait_problems(c, **reported)
+    backup("create")
+    c.sql("DROP DATABASE d FORCE")
+    wait_problems(c)
+
+    output = backup("restore")
+    assert set(re.findall(r"clear-writer d\.(\w+)", output)) == {"t", "secret", "listing"}
+    wait_problems(c, **reported)
+    assert problems(c.status("/api/status"))["tables_stopped"] == {"a": "why"}
+    assert 8000 < post("secret", incomplete=[])["due_in_s"] <= 9000
 
 
 @pytest.mark.long

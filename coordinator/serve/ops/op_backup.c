@@ -200,6 +200,32 @@ static void check_record_size(size_t len, struct json_writer *out)
         json_member_str(out, "problem", "its definition exceeds 6 MiB; shorten its comments");
 }
 
+/* Prints a writer's declaration, if the table has one, as the body of the request that repeats it. */
+static void print_freshness(const struct freshness *freshness, uint64_t elapsed_ms,
+                            struct json_writer *out)
+{
+    const uint64_t due_ms = freshness->due_ms;
+
+    if (due_ms == 0 && freshness->incomplete.count == 0)
+        return;
+    json_member_object(out, "freshness");
+    if (due_ms != 0) /* a missed deadline gets 1, because 0 would remove it */
+        json_member_uint(out, "within_s",
+                         due_ms > elapsed_ms ? howmany(due_ms - elapsed_ms, 1000) : 1);
+    json_member_array(out, "incomplete");
+    for (uint32_t i = 0; i < freshness->incomplete.count; i++) {
+        const struct incomplete_table *entry = &freshness->incomplete.list[i];
+
+        json_writer_object(out);
+        json_member_str(out, "table", entry->name);
+        json_member_str(out, "reason", entry->reason);
+        json_member_bool(out, "stopped", entry->is_stopped);
+        json_writer_object_end(out);
+    }
+    json_writer_array_end(out);
+    json_writer_object_end(out);
+}
+
 static void print_table(const struct op_call *call, const struct table *table,
                         struct json_writer *out)
 {
@@ -225,6 +251,7 @@ static void print_table(const struct op_call *call, const struct table *table,
     if (zones.table[0] == '\0' && column_time_has_timestamp(&table->schema))
         json_member_str(out, "timestamp_zone",
                         zones.cluster[0] != '\0' ? zones.cluster : TIME_ZONE_LEGACY);
+    print_freshness(&table->freshness, op_state(call)->elapsed_ms, out);
     table_text_print_definition(&defined, &text);
     print_text(out, "definition", &text);
     table_text_print_properties(table, &text);
