@@ -181,14 +181,15 @@ static inline void note_text(struct decoder *d, struct slice text)
         buf_append_u8(d->decoding->origins, AVRO_FROM_TEXT);
 }
 
-static void put_hexadecimal(struct decoder *d, struct slice bytes)
+static void put_hexadecimal(struct decoder *d, const struct avro_node *node, struct slice bytes)
 {
+    const bool is_ambiguous = node->kind == AVRO_BYTES || d->has_text_branch;
+
     binary_append_text(bytes, d->out);
     d->decoding->has_bytes = true;
-    d->decoding->has_union_bytes |= d->has_text_branch;
+    d->decoding->has_ambiguous_bytes |= is_ambiguous;
     if (d->decoding->origins != NULL)
-        buf_append_u8(d->decoding->origins,
-                      d->has_text_branch ? AVRO_FROM_UNION_BYTES : AVRO_FROM_BYTES);
+        buf_append_u8(d->decoding->origins, is_ambiguous ? AVRO_FROM_BYTES : AVRO_FROM_FIXED);
 }
 
 /* A `string`, as opposed to the key of a map. */
@@ -323,7 +324,7 @@ static void put_binary(struct decoder *d, const struct avro_node *node, struct s
         if (form == AVRO_FORM_CONNECT)
             base64_encode(bytes, d->out);
         else
-            put_hexadecimal(d, bytes);
+            put_hexadecimal(d, node, bytes);
         put_char(d, '"');
     }
 }
@@ -570,7 +571,7 @@ int avro_datum_decode(const struct avro_schema *schema, struct slice datum, stru
                                    MIN(AVRO_JSON_BYTES_BASE + datum.len * AVRO_JSON_BYTES_PER_BYTE,
                                        AVRO_JSON_BYTES_MAX)};
 
-    decoding->has_bytes = decoding->has_union_bytes = false;
+    decoding->has_bytes = decoding->has_ambiguous_bytes = false;
     if (root->kind == AVRO_UNION)
         value = read_choice(&d, root);
     if (root->kind == AVRO_BYTES)

@@ -16,8 +16,10 @@ enum {
 /* The JSON has the same text for the string "0x41" and the byte 0x41. The origin tells them apart. */
 enum avro_origin {
     AVRO_FROM_TEXT,
-    AVRO_FROM_BYTES,
-    AVRO_FROM_UNION_BYTES /* in a union that also has a branch for text */
+    /* A `fixed` that is not in a union with text. Avro lets no later schema change it to a string. */
+    AVRO_FROM_FIXED,
+    /* Any other bytes. They are ambiguous as text, because other messages may have a string in their place. */
+    AVRO_FROM_BYTES
 };
 
 /* Whether a JSON string with this text has an entry in avro_decoding.origins. */
@@ -37,7 +39,7 @@ struct avro_decoding {
     struct buf *origins;
     /* The results. */
     bool has_bytes;                       /* some are written as hexadecimal text */
-    bool has_union_bytes;                 /* some of those are AVRO_FROM_UNION_BYTES */
+    bool has_ambiguous_bytes;             /* some of those are AVRO_FROM_BYTES */
     const struct json_value *description; /* the one of schema->descriptions that fits the datum */
 };
 

@@ -38,7 +38,8 @@ struct avro_reader {
     bool has_binary_fields;   /* with USE_BINARY or USE_REFUSED */
     struct buf double_fields; /* of struct slice; see avro_decoding */
     /* Of the current message. */
-    struct buf value, key; /* as JSON */
+    struct buf value, key;  /* as JSON */
+    bool has_ambiguous_key; /* avro_decoding.has_ambiguous_bytes of the key */
     struct avro_decoding decoding;
     struct buf origins;
     struct buf bytes_values; /* of struct bytes_value, sorted by compare_values */
@@ -185,6 +186,8 @@ static int decode_key(struct avro_reader *r, struct avro_json *json, struct tg_e
 
     json->key_schema = decoding.description;
     json->key = buf_slice(&r->key);
+    r->has_ambiguous_key = decoding.has_ambiguous_bytes;
+    json->needs_adapting |= r->has_ambiguous_key;
     if (err == 0 || err == TG_NOMEM)
         return err;
     if (r->options->is_debezium)
@@ -202,10 +205,11 @@ static int decode_value(struct avro_reader *r, struct slice value, struct avro_j
         return TG_NOMEM;
     if (err != 0)
         return tg_wrap(reason, err, "could not decode the Avro message");
-    if (r->options->is_debezium && r->decoding.has_union_bytes)
+    if (r->options->is_debezium && r->decoding.has_ambiguous_bytes)
         return tg_fail(reason, TG_INVALID,
-                       "the event has bytes in a union with a string, and its column could not "
-                       "tell the two apart; give the field one type at the producer");
+                       "the event has bytes in a union of several types or in a recursive record, "
+                       "and its column could not tell them from a string; give the field one "
+                       "plain type at the producer");
     json->schema = r->decoding.description;
     json->needs_adapting = r->decoding.has_bytes || r->has_binary_fields;
     return 0;
@@ -219,7 +223,7 @@ int avro_reader_decode(struct avro_reader *reader, struct slice key, struct slic
     *json = (struct avro_json){.key = key};
     buf_clear(&r->value);
     buf_clear(&r->origins);
-    r->decoding.has_bytes = r->decoding.has_union_bytes = false;
+    r->decoding.has_bytes = r->decoding.has_ambiguous_bytes = r->has_ambiguous_key = false;
     int err = is_tombstone ? 0 : decode_value(r, value, json, reason);
 
     if (err != 0 || (err = decode_key(r, json, reason)) != 0)
@@ -246,7 +250,7 @@ static int compare_values(const void *a, const void *b)
 }
 
 /* Adds the bytes within `value` to r->bytes_values. *next is the index of its first entry in r->origins.
- * The decoder has bounded the depth of this recursion, and of that in contains_union_bytes. */
+ * The decoder has bounded the depth of this recursion, and of that in contains_ambiguous_bytes. */
 static void list_bytes(struct avro_reader *r, const struct json_value *value, size_t *next)
 {
     const struct json_value *part;
@@ -292,7 +296,7 @@ static enum avro_origin origin_of(const struct avro_reader *r, const struct json
     return found != NULL ? found->origin : AVRO_FROM_TEXT;
 }
 
-static bool contains_union_bytes(const struct avro_reader *r, const struct json_value *value)
+static bool contains_ambiguous_bytes(const struct avro_reader *r, const struct json_value *value)
 {
     const struct json_value *part;
     struct json_iter iter;
@@ -300,9 +304,19 @@ static bool contains_union_bytes(const struct avro_reader *r, const struct json_
 
     json_iter_init(&iter, value);
     while (json_iter_member(&iter, &name, &part) || json_iter_element(&iter, &part))
-        if (contains_union_bytes(r, part))
+        if (contains_ambiguous_bytes(r, part))
             return true;
-    return origin_of(r, value) == AVRO_FROM_UNION_BYTES;
+    return origin_of(r, value) == AVRO_FROM_BYTES;
+}
+
+bool avro_reader_is_ambiguous_key(const struct avro_reader *reader, uint32_t field)
+{
+    if (!reader->has_ambiguous_key || reader->mapping->fields[field].part != MESSAGE_KEY)
+        return false;
+    const enum field_use use = use_of(reader->mapping, field);
+    const bool is_scalar = reader->key.data[0] == '"'; /* extra_fields.c makes that UTF-8 text */
+
+    return use == USE_DOCUMENT || (use == USE_TEXT && !is_scalar);
 }
 
 int avro_reader_adapt(struct avro_reader *reader, uint32_t field, const struct json_value *value,
@@ -317,7 +331,8 @@ int avro_reader_adapt(struct avro_reader *reader, uint32_t field, const struct j
     if (use == USE_REFUSED)
         return binary_field_check_readers(r->mapping, field, reason);
     if (use == USE_DOCUMENT || json_value_kind(value) != JSON_STRING) {
-        adapted->is_ambiguous = r->decoding.has_union_bytes && contains_union_bytes(r, value);
+        adapted->is_ambiguous =
+            r->decoding.has_ambiguous_bytes && contains_ambiguous_bytes(r, value);
         return 0;
     }
     const bool is_bytes = origin_of(r, value) != AVRO_FROM_TEXT;

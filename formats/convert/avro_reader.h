@@ -28,7 +28,7 @@ struct avro_json {
     struct slice value; /* FLAT_SLACK bytes after it are readable; see json_flat.h */
     struct slice key;   /* as it was sent, unless it is Avro and the load decodes keys */
     const struct json_value *schema, *key_schema; /* as Kafka Connect writes them; may be NULL */
-    bool needs_adapting; /* avro_reader_adapt may change or refuse a value */
+    bool needs_adapting;                          /* a value may be changed, refused or ambiguous */
 };
 
 /* Decodes a message. A tombstone becomes an object with the member DEBEZIUM_TOMBSTONE. Fails with TG_SYNTAX
@@ -49,5 +49,7 @@ struct avro_field {
  * column, bytes remain hexadecimal text. Returns 0, TG_NOMEM, or TG_INVALID if the row is bad. */
 int avro_reader_adapt(struct avro_reader *reader, uint32_t field, const struct json_value *value,
                       struct avro_field *adapted, struct tg_errmsg *reason);
+/* Whether an extra field of the mapping gets the message's key, and is ambiguous as in avro_field. */
+bool avro_reader_is_ambiguous_key(const struct avro_reader *reader, uint32_t field);
 
 #endif

@@ -63,6 +63,8 @@ struct decoder {
     size_t column_begin; /* where the current value starts in `out` */
     struct buf scratch;
     struct column_type type; /* that the current scalar is stored as */
+    int field;               /* of the mapping, that takes the current value */
+    bool *is_hexadecimal;    /* see debezium_decode */
     bool is_avro;
     struct row_event event;
     struct tg_errmsg *msg;
@@ -220,6 +222,7 @@ static const char *put_scalar(struct decoder *d, const struct json_value *schema
         buf_append_u8(d->out, '"');
         binary_append_text(buf_slice(&d->scratch), d->out);
         buf_append_u8(d->out, '"');
+        d->is_hexadecimal[d->field] |= d->type.kind != TYPE_VARBINARY;
     } else if (d->type.kind == TYPE_VARBINARY) { /* which would read "0x41" as one byte */
         return "is not binary; use a STRING column, or Debezium's binary.handling.mode=bytes";
     } else if (text.len > 0 && text.data[text.len - 1] == 'Z' &&
@@ -503,7 +506,8 @@ static const char *put_column(struct decoder *d, const struct row_target *column
                    : "is Debezium's placeholder for an unchanged value, which a NOT NULL column "
                      "without a default cannot keep; allow NULL in the column";
     }
-    /* JSON events keep the hexadecimal text, which tables from release 0.3 already hold. */
+    /* JSON events keep the hexadecimal text, which tables from release 0.3 already hold, also in
+     * their keys. It counts as a changed value. */
     if (d->is_avro && is_binary_for_text(column, schema, value))
         return "is binary, but its column is text; use a BLOB column, or Debezium's "
                "binary.handling.mode=hex";
@@ -512,6 +516,7 @@ static const char *put_column(struct decoder *d, const struct row_target *column
     json_append_cstr(d->out, column->name);
     buf_append_u8(d->out, ':');
     d->column_begin = d->out->len;
+    d->field = column->field;
     return put_value(
         d, (struct place){schema, type_is_nested(column->type) ? column->tree : &scalar, 0}, value);
 }
@@ -795,11 +800,16 @@ static int put_event(struct decoder *d, const struct debezium_message *message)
 }
 
 int debezium_decode(const struct row_mapping *mapping, const struct debezium_message *message,
-                    struct buf *out, struct row_event *event, struct tg_errmsg *msg)
+                    struct buf *out, struct row_event *event, bool *is_hexadecimal,
+                    struct tg_errmsg *msg)
 {
-    struct decoder d = {
-        .mapping = mapping, .out = out, .is_avro = message->value_schema != NULL, .msg = msg};
+    struct decoder d = {.mapping = mapping,
+                        .out = out,
+                        .is_hexadecimal = is_hexadecimal,
+                        .is_avro = message->value_schema != NULL,
+                        .msg = msg};
 
+    memset(is_hexadecimal, 0, mapping->field_count * sizeof *is_hexadecimal);
     buf_append_u8(out, '[');
     int err = put_event(&d, message);
     close_list(out, "]");

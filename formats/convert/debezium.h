@@ -28,11 +28,14 @@ struct debezium_message {
 
 /* Appends a JSON array with the rows, at most two, of the flexible partial update that applies a change
  * event. `mapping` must be that of a load with the envelope. If there is one row and it is no delete,
- * *event describes it; otherwise *event is zero. Errors: TG_SYNTAX if the message is no change
- * event, TG_INVALID if it cannot be applied exactly, and TG_NOMEM, which sets no message.
+ * *event describes it; otherwise *event is zero. is_hexadecimal has an element for each field of the
+ * mapping, and is set to whether the rows have bytes as hexadecimal text in that field, other than for a
+ * VARBINARY column. Errors: TG_SYNTAX if the message is no change event, TG_INVALID if it cannot be
+ * applied exactly, and TG_NOMEM, which sets no message.
  * With mapping->evolution, the caller must then call schema_evolution_end_row, also after an error
  * other than TG_NOMEM. */
 int debezium_decode(const struct row_mapping *mapping, const struct debezium_message *message,
-                    struct buf *out, struct row_event *event, struct tg_errmsg *msg);
+                    struct buf *out, struct row_event *event, bool *is_hexadecimal,
+                    struct tg_errmsg *msg);
 
 #endif

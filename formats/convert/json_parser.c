@@ -55,6 +55,7 @@ struct json_parser {
     struct json_rows *rows;
     const struct row_mapping *mapping;
     struct buf event;         /* the rows of a change event, as JSON */
+    bool *is_hexadecimal;     /* of those rows; see debezium_decode */
     struct avro_reader *avro; /* NULL unless the messages are Avro */
     struct avro_json decoded; /* the current Avro message; otherwise zeroed */
 };
@@ -83,8 +84,12 @@ int json_parser_open(const struct row_mapping *mapping, const struct load_option
         json_parser_close(p);
         return TG_NOMEM;
     }
-    if (!options->is_debezium) /* debezium.c checks the types itself */
+    if (options->is_debezium) { /* debezium.c checks the types itself */
+        p->is_hexadecimal = tg_must_calloc(mapping->field_count, sizeof *p->is_hexadecimal);
+        json_rows_set_hexadecimal(p->rows, p->is_hexadecimal);
+    } else {
         json_rows_set_avro(p->rows, p->avro);
+    }
     *parser = p;
     return 0;
 }
@@ -98,6 +103,7 @@ void json_parser_close(struct json_parser *parser)
     json_pool_close(parser->pool);
     json_rows_close(parser->rows);
     buf_close(&parser->event);
+    free(parser->is_hexadecimal);
     avro_reader_close(parser->avro);
     memory_free(parser->data);
     free(parser);
@@ -256,7 +262,7 @@ static int add_event(struct json_parser *p, struct slice line)
     }
     message.key = p->key_doc != NULL ? json_doc_root(p->key_doc) : NULL;
     buf_clear(&p->event);
-    int err = debezium_decode(p->mapping, &message, &p->event, &event, &reason);
+    int err = debezium_decode(p->mapping, &message, &p->event, &event, p->is_hexadecimal, &reason);
     const int parse_err =
         err == 0 ? json_doc_parse(p->event.data, p->event.len, p->pool, &p->doc, NULL) : 0;
     if (err == TG_NOMEM || parse_err != 0)

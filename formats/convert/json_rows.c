@@ -87,6 +87,7 @@ struct json_rows {
     uint64_t *matched_at;
     struct avro_reader *avro;    /* may be NULL */
     struct tg_errmsg avro_fault; /* see row_state.has_avro_fault */
+    const bool *is_hexadecimal;  /* per field; may be NULL */
 };
 
 static uint32_t hash_name(const uint8_t *name, size_t len)
@@ -223,6 +224,11 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
 void json_rows_set_avro(struct json_rows *rows, struct avro_reader *avro)
 {
     rows->avro = avro;
+}
+
+void json_rows_set_hexadecimal(struct json_rows *rows, const bool *is_hexadecimal)
+{
+    rows->is_hexadecimal = is_hexadecimal;
 }
 
 void json_rows_clear(struct json_rows *rows)
@@ -429,12 +435,18 @@ static void put_keyword(struct json_rows *r, uint32_t field, enum json_kind kind
         buf_append(&r->changes, &change, sizeof change);
 }
 
+static void note_hexadecimal(struct json_rows *r, uint32_t field)
+{
+    const struct field_change change = {r->rows, FIELD_HEXADECIMAL, r->mapping->fields[field].name,
+                                        field};
+
+    buf_append(&r->changes, &change, sizeof change);
+}
+
 /* Returns the text that the field gets for a value of an Avro message. */
 static struct slice adapt_avro(struct json_rows *r, struct row_state *row_state, uint32_t field,
                                const struct json_value *value)
 {
-    const struct field_change change = {r->rows, FIELD_HEXADECIMAL, r->mapping->fields[field].name,
-                                        field};
     struct avro_field adapted = {0};
     const int err = avro_reader_adapt(r->avro, field, value, &adapted, &r->avro_fault);
 
@@ -442,7 +454,7 @@ static struct slice adapt_avro(struct json_rows *r, struct row_state *row_state,
         r->text.err = err;
     row_state->has_avro_fault |= err == TG_INVALID;
     if (adapted.is_ambiguous)
-        buf_append(&r->changes, &change, sizeof change);
+        note_hexadecimal(r, field);
     return adapted.text;
 }
 
@@ -464,6 +476,8 @@ static void put_value(struct json_rows *r, struct row_state *row_state, uint32_t
     }
     if (r->avro != NULL && kind != JSON_NUMBER)
         text = adapt_avro(r, row_state, field, value);
+    if (r->is_hexadecimal != NULL && r->is_hexadecimal[field])
+        note_hexadecimal(r, field);
     r->begins[at] = (uint32_t)r->text.len;
     if (kind == JSON_ARRAY || kind == JSON_OBJECT) {
         json_value_print(value, &r->text);
@@ -785,6 +799,9 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
         fill_by_paths(r, &row_state, value);
     else
         fill_by_keys(r, &row_state, value);
+    for (uint32_t i = 0; r->avro != NULL && i < r->mapping->extra_count; i++)
+        if (avro_reader_is_ambiguous_key(r->avro, r->mapping->field_count + i))
+            note_hexadecimal(r, r->mapping->field_count + i);
     if (r->text.err != 0 || r->changes.err != 0 || r->new_fields.err != 0)
         return TG_NOMEM;
     fill_absent(r, &row_state);

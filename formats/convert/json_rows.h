@@ -26,6 +26,9 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
                    size_t text_bytes, struct json_rows **rows);
 /* Makes json_rows_add pass each value through avro_reader_adapt. `avro` is borrowed, and may be NULL. */
 void json_rows_set_avro(struct json_rows *rows, struct avro_reader *avro);
+/* Makes json_rows_add count a field's value as changed while that field's element is true.
+ * The array is borrowed. */
+void json_rows_set_hexadecimal(struct json_rows *rows, const bool *is_hexadecimal);
 void json_rows_close(struct json_rows *rows);
 void json_rows_clear(struct json_rows *rows);
 bool json_rows_full(const struct json_rows *rows);

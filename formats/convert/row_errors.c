@@ -102,8 +102,8 @@ static void print_read_change(const struct row_converter *c, const struct field_
             ? "it would parse the JSON text in this string; set documents_as_strings if that is "
               "meant, or use a STRING column"
         : change->kind == FIELD_HEXADECIMAL
-            ? "it would store the bytes of a union as hexadecimal text, which a string of that "
-              "union can equal; load that part into a STRING or BLOB column with jsonpaths"
+            ? "it would store bytes as hexadecimal text, which a string can equal; load the bytes "
+              "into a BLOB column of their own, or let the producer send text"
             : "it would store this boolean as 1 or 0; send a string, or use a BOOLEAN column");
 }
 

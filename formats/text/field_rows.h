@@ -42,7 +42,7 @@ struct field_change {
         FIELD_REPEATED,   /* its JSON row had the key before */
         FIELD_BOOLEAN,    /* a text column gets it as 1 or 0 */
         FIELD_PARSED,     /* a JSON column gets the JSON text that the string holds */
-        FIELD_HEXADECIMAL /* it has bytes as text, where the schema also allows a string */
+        FIELD_HEXADECIMAL /* it has bytes as text, where other rows may have a string */
     } kind;
     const char *column; /* borrowed from the mapping */
     uint32_t field;

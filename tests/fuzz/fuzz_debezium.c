@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes the decoder of change events. What it accepts must become at most two rows, each with its key.
  * A change of the table that an event asks for must be one that ALTER TABLE accepts. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
@@ -65,7 +66,8 @@ static void decode(const struct json_value *message, uint8_t kind, bool evolves)
         mapping.targets[1].tree = NESTED;
     }
     mapping.evolution = evolves ? schema_evolution_open(&schema, &options, 3) : NULL;
-    if (debezium_decode(&mapping, &keyed, &out, &event, &msg) == 0) {
+    bool *is_hexadecimal = tg_must_calloc(mapping.field_count, sizeof *is_hexadecimal);
+    if (debezium_decode(&mapping, &keyed, &out, &event, is_hexadecimal, &msg) == 0) {
         TG_CHECK(json_doc_parse(out.data, out.len, NULL, &rows, NULL) == 0);
         for (size_t i = 0; i < json_value_count(json_doc_root(rows)); i++)
             TG_CHECK(i < 2 && json_value_get(json_value_at(json_doc_root(rows), i), "k") != NULL);
@@ -81,6 +83,7 @@ static void decode(const struct json_value *message, uint8_t kind, bool evolves)
     if (evolves)
         check_change(&schema, mapping.evolution);
     schema_evolution_close(mapping.evolution);
+    free(is_hexadecimal);
     buf_close(&out);
     row_mapping_close(&mapping);
     load_options_close(&options);

@@ -445,6 +445,44 @@ def test_logical_types(c):
     assert [row[1] for row in rows_of(c, table)] == [case[2] for case in cases]
 
 
+@pytest.mark.parametrize(
+    "column, nest_schema, nest_value",
+    [
+        ("STRING", lambda s: s, lambda v: v),
+        ("JSON", lambda s: map_of(TEXT, s), lambda v: {"a": v}),
+        ("ARRAY<STRING>", lambda s: {"type": "array", "items": s}, lambda v: [v, v]),
+        ("STRUCT<x:STRING>", lambda s: struct_of(x=s), lambda v: {"x": v}),
+    ],
+)
+def test_bytes_as_text_are_a_change(c, column, nest_schema, nest_value):
+    """The field is a string, then bytes, and then a string again."""
+    values = [(TEXT, "0x41"), ({"type": "bytes"}, b64(b"A")), (TEXT, "0x41")]
+    events = [
+        event("c", {"k": k, "v": nest_value(value), "n": 0}, v=nest_schema(schema))
+        for k, (schema, value) in enumerate(values)
+    ]
+    headers = ENVELOPE | {"report_conversions": "true"}
+    response = c.load_ok(table := create(c, column), lines(*events), headers)
+    assert response["NumberChangedValues"] == 1
+    assert [(entry["Column"], entry["Change"]) for entry in response["Conversions"]] == [
+        ("v", "stored with bytes as hexadecimal text")
+    ]
+    c.sql(f"ALTER TABLE d.{table} SET ('exact' = 'true')")
+    assert "bytes as hexadecimal text" in c.load(table, lines(*events), ENVELOPE)["Message"]
+
+
+def test_bytes_in_a_blob_are_no_change(c):
+    body = lines(event("c", {"k": 1, "v": b64(b"A")}, v={"type": "bytes"}))
+    assert c.load_ok(create(c, "BLOB"), body, ENVELOPE)["NumberChangedValues"] == 0
+
+
+def test_bytes_as_the_text_key_of_a_delete_are_a_change(c):
+    """If the key was a string when its row was written, the delete misses that row."""
+    c.sql("CREATE TABLE d.text_keys (v VARCHAR(9) PRIMARY KEY, n INT)")
+    body = lines(event("d", before={"v": b64(b"A")}, v={"type": "bytes"}))
+    assert c.load_ok("text_keys", body, ENVELOPE)["NumberChangedValues"] == 1
+
+
 def test_timestamptz_keeps_its_instant(c):
     """The first two are the same local time in the load's zone."""
     c.sql(

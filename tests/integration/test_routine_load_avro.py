@@ -244,30 +244,51 @@ def test_hexadecimal_text_is_not_taken_for_the_value(cluster, broker, stub, colu
 
 
 @pytest.mark.parametrize("is_exact", [False, True])
-def test_bytes_of_a_union_in_a_document_are_a_change(cluster, broker, stub, is_exact):
+def test_bytes_in_a_document_are_a_change(cluster, broker, stub, is_exact):
+    """Each case has the fields of a schema, their values, and whether those count as changed."""
     c = cluster(1, 1)
-    union = ["string", "bytes"]
-    plain = {"type": "array", "items": ["null", "bytes"]}
-    stub.add(2, record("Row", k="int", j=union, a={"type": "array", "items": union}, plain=plain))
-    branches = [(1, 0, 0), (2, 1, 0), (3, 0, 1)]
-    broker.produce("t", [message(2, k, j, "A", 1, a, "A", 0, 1, 1, "A", 0) for k, j, a in branches])
+    union, fixed = ["string", "bytes"], {"type": "fixed", "name": "F", "size": 2}
+    cases = [({"j": union}, [branch, "A"], branch == 1) for branch in (0, 1)]
+    for type, value, is_changed in [
+        ("string", ["0x41"], False),
+        ("bytes", ["A"], True),
+        (union, [0, "A"], False),
+        (union, [1, "A"], True),
+        (fixed, ["A"], False),  # the length is the first of its two bytes
+        (["string", fixed], [1, "A"], True),
+    ]:
+        cases += [
+            ({"a": {"type": "array", "items": type}}, [1, *value, 0], is_changed),
+            ({"j": {"type": "map", "values": type}}, [1, "key", *value, 0], is_changed),
+            ({"s": record("S", x=type)}, value, is_changed),
+        ]
+    for k, (fields, values, _) in enumerate(cases):
+        stub.add(2 + k, record("Row", k="int", **fields))
+    broker.produce("t", [message(2 + k, k, *case[1]) for k, case in enumerate(cases)])
+    kept = [k for k, (*_, is_changed) in enumerate(cases) if not (is_exact and is_changed)]
+    changed = sum(is_changed for *_, is_changed in cases)
     c.sql("CREATE DATABASE d")
     c.sql(
-        "CREATE TABLE d.t (k INT, j JSON, a ARRAY<STRING>, plain JSON) DUPLICATE KEY (k) "
+        "CREATE TABLE d.t (k INT, j JSON, a ARRAY<STRING>, s STRUCT<x:STRING>) DUPLICATE KEY (k) "
         f"PROPERTIES ('exact' = '{str(is_exact).lower()}')"
     )
     job = start(c, broker, stub, None, rejected_table="bad")
-    counts = job.wait("all are read", lambda row: row["Statistic"]["totalRows"] == 3)["Statistic"]
-    assert (counts["changedValues"], counts["errorRows"]) == ((0, 2) if is_exact else (2, 0))
+    row = job.wait("all are read", lambda row: row["Statistic"]["totalRows"] == len(cases))
+    counts = row["Statistic"]
+    assert (counts["changedValues"], counts["errorRows"]) == (
+        (0, changed) if is_exact else (changed, 0)
+    )
+    job.wait_keys(kept)
     for (reason,) in rows(c, "SELECT reason FROM d.bad", counts["errorRows"]):
-        assert "bytes of a union as hexadecimal text" in reason
+        assert "bytes as hexadecimal text" in reason
 
 
 @pytest.mark.parametrize(
     ("type", "value", "reason"),
     [
         ("bytes", ["A"], "`v` is binary, but its column is text"),
-        (["string", "bytes"], [1, "A"], "bytes in a union with a string"),
+        (["string", "bytes"], [1, "A"], "bytes in a union of several types"),
+        (["int", "bytes"], [1, "A"], "bytes in a union of several types"),
     ],
 )
 def test_bytes_of_a_change_event_need_a_binary_column(cluster, broker, stub, type, value, reason):
@@ -283,6 +304,35 @@ def test_bytes_of_a_change_event_need_a_binary_column(cluster, broker, stub, typ
     job = start(c, broker, stub, None, envelope="debezium")
     row = job.wait("it is read", lambda row: row["State"] == "PAUSED" or c.scan("t"))
     assert reason in row["ReasonOfStateChanged"]
+
+
+@pytest.mark.parametrize(("column", "changed"), [("STRING", 1), ("JSON", 2)])
+def test_bytes_within_a_key_are_a_change(cluster, broker, stub, column, changed):
+    """Bytes that are the whole key are promoted, except for a JSON column."""
+    c = cluster(1, 1)
+    keys = {2: record("Key", id="bytes"), 3: record("Key", id="string"), 4: "bytes"}
+    for id, schema in keys.items():
+        stub.add(id, schema)
+        broker.produce("t", [message(1, id, "a")], key=message(id, "A"))
+    broker.produce("t", [message(1, 5, "a")])
+    clauses = "INCLUDE METADATA (KEY AS id, OFFSET AS at)"
+    job = start(c, broker, stub, f"k INT, v STRING, id {column}, at BIGINT", clauses)
+    assert job.wait_keys([2, 3, 4, 5])["Statistic"]["changedValues"] == changed
+
+
+def test_nested_bytes_of_a_change_event_are_a_change(cluster, broker, stub):
+    c = cluster(1, 1)
+    value = record("Value", k="int", v={"type": "array", "items": "bytes"})
+    stub.add(2, record("Envelope", op="string", after=value))
+    stub.add(3, record("Key", k="int"))
+    broker.produce("t", [message(2, "c", 1, 1, "A", 0)], key=message(3, 1))
+    c.sql("CREATE DATABASE d")
+    c.sql(
+        "CREATE TABLE d.t (k INT PRIMARY KEY, v ARRAY<STRING>) "
+        "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')"
+    )
+    job = start(c, broker, stub, None, envelope="debezium")
+    assert job.wait_keys([1])["Statistic"]["changedValues"] == 1
 
 
 def test_a_member_that_a_struct_lacks_is_an_unknown_field(cluster, broker, stub):
@@ -539,7 +589,10 @@ def test_schemas_add_and_widen_columns(cluster, broker, stub):
         "paid": logical("long", "timestamp-millis"),
         "day": ["null", logical("int", "date")],
         "price": logical("bytes", "decimal", precision=9, scale=2),
-        "tags": {"type": "array", "items": record("Tag", b="bytes")},
+        "tags": {
+            "type": "array",
+            "items": record("Tag", b={"type": "fixed", "name": "F", "size": 2}),
+        },
     }
     stub.add(2, record("Row", k="int", n="int"))
     stub.add(3, record("Row", k="int", n="long"))
@@ -555,7 +608,7 @@ def test_schemas_add_and_widen_columns(cluster, broker, stub):
         "SELECT n, unix_timestamp(paid), day, price, tags FROM d.t WHERE k > 2 ORDER BY k"
     )["data"] == [
         [2**40, None, None, None, None],
-        [None, 0.001, "1970-01-02", 0.01, '[{"b":"0x61"}]'],
+        [None, 0.001, "1970-01-02", 0.01, '[{"b":"0x0261"}]'],
     ]
     assert c.status("/api/_load_errors")["loads"] == []
 
