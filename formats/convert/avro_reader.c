@@ -309,9 +309,17 @@ static bool contains_ambiguous_bytes(const struct avro_reader *r, const struct j
     return origin_of(r, value) == AVRO_FROM_BYTES;
 }
 
+/* Whether a column gets the field directly. Bytes that only an expression reads are no changed value,
+ * so an expression lets the user store their hexadecimal text on purpose. */
+static bool fills_column(const struct avro_reader *r, uint32_t field)
+{
+    return r->mapping->fields[field].target >= 0;
+}
+
 bool avro_reader_is_ambiguous_key(const struct avro_reader *reader, uint32_t field)
 {
-    if (!reader->has_ambiguous_key || reader->mapping->fields[field].part != MESSAGE_KEY)
+    if (!reader->has_ambiguous_key || reader->mapping->fields[field].part != MESSAGE_KEY ||
+        !fills_column(reader, field))
         return false;
     const enum field_use use = use_of(reader->mapping, field);
     const bool is_scalar = reader->key.data[0] == '"'; /* extra_fields.c makes that UTF-8 text */
@@ -331,8 +339,8 @@ int avro_reader_adapt(struct avro_reader *reader, uint32_t field, const struct j
     if (use == USE_REFUSED)
         return binary_field_check_readers(r->mapping, field, reason);
     if (use == USE_DOCUMENT || json_value_kind(value) != JSON_STRING) {
-        adapted->is_ambiguous =
-            r->decoding.has_ambiguous_bytes && contains_ambiguous_bytes(r, value);
+        adapted->is_ambiguous = r->decoding.has_ambiguous_bytes && fills_column(r, field) &&
+                                contains_ambiguous_bytes(r, value);
         return 0;
     }
     const bool is_bytes = origin_of(r, value) != AVRO_FROM_TEXT;

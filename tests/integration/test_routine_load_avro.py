@@ -283,6 +283,18 @@ def test_bytes_in_a_document_are_a_change(cluster, broker, stub, is_exact):
         assert "bytes as hexadecimal text" in reason
 
 
+def test_an_expression_stores_hexadecimal_text_on_purpose(cluster, broker, stub):
+    c = cluster(1, 1)
+    items = {"type": "array", "items": "bytes"}
+    stub.add(2, record("Row", k="int", j=items, a=items))
+    stub.add(3, record("Key", id="bytes"))
+    broker.produce("t", [message(2, 1, 1, "A", 0, 1, "B", 0)], key=message(3, "C"))
+    clauses = "COLUMNS (k, j, a, j = j, a = a, id = raw), INCLUDE METADATA (KEY AS raw)"
+    job = start(c, broker, stub, "k INT, j JSON, a ARRAY<STRING>, id STRING", clauses)
+    assert job.wait_keys([1])["Statistic"]["changedValues"] == 0
+    assert rows(c, "SELECT j, a, id FROM d.t", 1) == [['["0x41"]', '["0x42"]', '{"id":"0x43"}']]
+
+
 @pytest.mark.parametrize(
     ("type", "value", "reason"),
     [
