@@ -312,7 +312,8 @@ static int load_detected(const struct cli_usage *usage, struct load_flags *f,
 
 /* ---- both forms ---- */
 
-/* Converts -H arguments to header lines, except for a comment that load_files has to extend. */
+/* Converts -H arguments to header lines. With --label, the comment goes into f->files.comment instead,
+ * because load_files appends a digest to it. */
 static int add_headers(const struct cli_usage *usage, struct load_flags *f, struct buf *out)
 {
     const struct string_list *list = &f->headers;
@@ -394,7 +395,8 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
         rc = cli_usage_error(usage, "--separator and --quote do not apply to --format %s",
                              survey->format);
     f->files.overwrites = f->overwrite;
-    /* Repeating an overwrite is harmless, and skipping it would keep rows loaded in between. */
+    /* Repeating an overwrite is harmless, and skipping it would keep rows loaded in between. So it gets
+     * a new derived label each time. With the user's label, the identity is only part of the digest. */
     f->files.identity = f->overwrite && f->files.label == NULL ? random_u64(random_system())
                                                                : checksum64(lines.data, lines.len);
     cli_header(&lines, "overwrite", f->overwrite ? "true" : NULL);

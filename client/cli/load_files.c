@@ -28,6 +28,7 @@ enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
 enum { EVOLVE_ATTEMPTS = 16 };       /* each one that fails has lost to another change */
 enum { DIGEST_TEXT_BYTES = 32 };
 
+/* Digests are stored in the timeline, so any change to their computation needs another word here. */
 #define DIGEST_START "[files "
 
 struct file_load {

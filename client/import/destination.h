@@ -57,7 +57,7 @@ int destination_check_unrestored(struct destination *destination);
 int destination_check_loaded(struct destination *destination, bool is_derived);
 /* For a label that destination_check_loaded has accepted. */
 int destination_earlier_size(struct destination *destination, struct load_size *size);
-/* Appends to `comment` that of the label's commit, if it has one. */
+/* Appends the comment of the label's commit, or nothing if that commit has none. */
 int destination_earlier_comment(struct destination *destination, struct buf *comment);
 /* `operation` is "commit", "precommit" or "abort". Repeats the request if it gets no response. */
 int destination_end(struct destination *destination, const char *operation);

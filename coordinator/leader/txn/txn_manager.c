@@ -251,6 +251,7 @@ static bool join_search(struct txn_call *call)
         earlier = earlier->next;
     if (earlier == NULL)
         return false;
+    /* The calls exchange their callbacks, so that the failure below goes to the earlier attempt. */
     txn_manager_done *const done = earlier->done;
     void *const data = earlier->data;
 

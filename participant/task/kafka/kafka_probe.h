@@ -27,8 +27,9 @@ struct kafka_time_search {
  * and otherwise up to 44. Fails with TG_TIMEOUT at the deadline, and otherwise like a probe. */
 int kafka_probe_highest_time(struct kafka_client *client, const struct task *task,
                              struct kafka_time_search *search, struct tg_errmsg *msg);
-/* Fails with TG_CONFLICT if such a search could miss a timestamp that no floor replaces: if Kafka has deleted
- * the first messages of a partition whose cursor in the order has no floor. Otherwise fails like a probe. */
+/* Fails with TG_CONFLICT if Kafka has deleted the first messages of a partition whose cursor in the task's
+ * order has no floor, because kafka_probe_highest_time cannot find their timestamps. Its other errors are
+ * those of a probe. */
 int kafka_probe_check_floors(struct kafka_client *client, const struct task *task,
                              struct tg_errmsg *msg);
 /* The order's cursor of a partition, or its start if it has none. */

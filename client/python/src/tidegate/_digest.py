@@ -7,7 +7,8 @@ A label without a digest, as from another client, cannot be compared.
 
 A digest covers the names, types and values of the columns, and the order of the rows. It does not
 depend on the order of the columns, on the division into batches, or on how Arrow lays out strings,
-lists and dictionaries. Any change to its computation needs another MARK.
+lists and dictionaries. Digests are stored in the timeline, so any change to their computation needs
+another MARK.
 """
 
 import collections

@@ -124,7 +124,7 @@ def _check_distinct(name: TableName, columns: Sequence[str]) -> None:
 
 
 def pandas_metadata(schema: pa.Schema, key: str) -> list[Any]:
-    """Returns a list of the schema's metadata of pandas, or an empty one."""
+    """Returns the list under `key` in the metadata that pandas has written, or an empty list."""
     with contextlib.suppress(KeyError, TypeError, ValueError):
         return list(json.loads(schema.metadata[b"pandas"])[key])
     return []
