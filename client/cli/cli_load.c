@@ -2,6 +2,7 @@
 /* tidegate load: its flags, and the form that sends a plain Stream Load. */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -369,6 +370,33 @@ static void warn_of_unknown_headers(const struct string_list *headers)
     }
 }
 
+/* Hashes the flags that say which rows the files stand for. A repeated --label must have the same ones. */
+static uint64_t hash_flags(const struct load_flags *f)
+{
+    const struct survey_options *survey = &f->files.survey;
+    struct buf text = BUF_INIT;
+
+    cli_header(&text, "columns", f->columns);
+    cli_header(&text, "where", f->where);
+    cli_header(&text, "partitions", f->partitions);
+    cli_header(&text, "overwrite", f->overwrite ? "true" : NULL);
+    cli_header(&text, "strict", f->files.strict ? "true" : NULL);
+    cli_header(&text, "timezone", f->files.zone);
+    cli_header(&text, "format", survey->format);
+    cli_header(&text, "encoding", survey->encoding);
+    cli_header(&text, "separator", survey->separator);
+    cli_header(&text, "quote", survey->quote);
+    cli_header(&text, "first-line", f->first_line);
+    buf_printf(&text, "%" PRIu64 " %" PRIu64 "\r\n", survey->skip_lines, survey->header_lines);
+    for (int i = 0; i < (int)f->headers.count; i++)
+        if (i != find_header(&f->headers, "comment") && i != find_header(&f->headers, "timeout"))
+            cli_header(&text, "header", f->headers.items[i]);
+    TG_CHECK_MEMORY(text.err == 0);
+    const uint64_t hash = checksum64(text.data, text.len);
+    buf_close(&text);
+    return hash;
+}
+
 static int load(const struct cli_usage *usage, struct load_flags *f, const struct cli_args *args)
 {
     struct buf lines = BUF_INIT;
@@ -395,10 +423,12 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
         rc = cli_usage_error(usage, "--separator and --quote do not apply to --format %s",
                              survey->format);
     f->files.overwrites = f->overwrite;
-    /* Repeating an overwrite is harmless, and skipping it would keep rows loaded in between. So it gets
-     * a new derived label each time. With the user's label, the identity is only part of the digest. */
-    f->files.identity = f->overwrite && f->files.label == NULL ? random_u64(random_system())
-                                                               : checksum64(lines.data, lines.len);
+    if (f->files.label != NULL)
+        f->files.identity = hash_flags(f);
+    else if (f->overwrite) /* skipping a repetition would keep the rows loaded in between */
+        f->files.identity = random_u64(random_system());
+    else
+        f->files.identity = checksum64(lines.data, lines.len);
     cli_header(&lines, "overwrite", f->overwrite ? "true" : NULL);
     cli_header(&lines, "max_filter_ratio", f->filter_ratio);
     cli_condition_headers(&lines, &f->condition);

@@ -744,8 +744,9 @@ static int check_same_size(struct file_load *job)
                    earlier.bytes, bytes);
 }
 
-/* Fails if the load that has the user's label has recorded the digest of another input. */
-static int check_same_digest(struct file_load *job)
+/* Fails if the load that has the user's label has recorded the digest of another input. Sets *has_digest
+ * to whether that load has recorded one. */
+static int check_same_digest(struct file_load *job, bool *has_digest)
 {
     struct destination *d = &job->destination;
     struct buf earlier = BUF_INIT;
@@ -755,15 +756,17 @@ static int check_same_digest(struct file_load *job)
 
     TG_CHECK_MEMORY(comment != NULL);
     print_digest(job, digest);
-    const bool differs = strstr(comment, DIGEST_START) != NULL && strstr(comment, digest) == NULL;
+    const char *end = comment + earlier.len - MIN(earlier.len, strlen(digest));
+    *has_digest = strncmp(end, DIGEST_START, strlen(DIGEST_START)) == 0;
+    const bool differs = *has_digest && strcmp(end, digest) != 0;
     buf_close(&earlier);
     if (err != 0 || !differs)
         return err;
     return tg_fail(
         &d->msg, TG_REFUSED,
         "nothing was loaded: label %s has stored an input with other contents or flags in table "
-        "%s.%s, and those rows stay; if this input corrects them, remove or replace "
-        "them, and give a new --label; if it only repeats them, do not load it again",
+        "%s.%s, and those rows stay; if this input corrects them, remove them with "
+        "tidegate revert, and give a new --label; if it only repeats them, do not load it again",
         d->label, d->db, d->table);
 }
 
@@ -799,14 +802,20 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
         return run_transaction(job);
     if (err != TG_EXISTS || (err = destination_check_loaded(d, options->label == NULL)) != 0)
         return err;
+    bool is_compared = false;
     if (options->label != NULL &&
-        ((err = check_same_size(job)) != 0 || (err = check_same_digest(job)) != 0))
+        ((err = check_same_size(job)) != 0 || (err = check_same_digest(job, &is_compared)) != 0))
         return err;
     if (options->label == NULL) /* only a derived label says what the input was */
         printf("Already loaded (label %s). To load it again, give a new --label.\n", d->label);
+    else if (is_compared)
+        printf("Already used: label %s has stored the same input, so nothing was loaded. If its "
+               "rows have been removed since, give a new --label.\n",
+               d->label);
     else
-        printf("Already used: label %s, so nothing was loaded. If this input differs from that "
-               "load's, or its rows have been removed, give a new --label.\n",
+        printf("Already used: label %s, so nothing was loaded. The inputs could not be compared, "
+               "because the label is from a backup or another client. If this input differs from "
+               "that load's, or its rows have been removed, give a new --label.\n",
                d->label);
     fflush(stdout);
     if (options->checks.count > 0)

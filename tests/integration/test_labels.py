@@ -221,6 +221,7 @@ def test_remedy_spares_the_other_tables(cluster):
         for message in begin(c, "", label)["msg"], begin(c, "t", label)["msg"]:
             assert "load only that table's rows with another label" in message
             assert ("was dropped" if "DROP" in statement else "in table u;") in message
+            assert "DROP" in statement or "check each other table" in message
 
 
 def test_verdict_tells_nothing_about_other_tables(cluster):
@@ -341,7 +342,11 @@ def test_label_and_comment_name_a_run(cluster, tmp_path):
     (path := tmp_path / "rows").write_text("2\n")
     command = "tidegate", "load", "--url", c.address(), "d.t", path, "--label=a+b"
     tide.run(*command, "-H", "comment: the nightly run")
-    assert "Already used" in tide.run(*command)
+    assert "has stored the same input" in tide.run(*command, "-H", "timeout: 99")
+    for flag in "--overwrite", "--timezone=Asia/Tokyo", "--separator=;", "--strict":
+        assert "other contents or flags" in tide.run(*command, flag, status=1)
+    c.load_ok("t", b"2\n", {"label": "curl", "comment": "[files of the first of May] sent again"})
+    assert "could not be compared" in tide.run(*command[:-1], "--label=curl")
     assert '"the nightly run [files ' in tide.run(
         "tidegate", "timeline", "--url", c.address(), "d.t"
     )

@@ -105,7 +105,7 @@ def test_label(client, t):
 
 
 @pytest.mark.parametrize("in_transaction", [False, True])
-def test_label_of_a_corrected_batch(c, client, t, in_transaction):
+def test_label_of_a_corrected_batch(c, client, t, in_transaction, caplog):
     label = t.replace(".", "-")
 
     def load(data, label=label, **options):
@@ -137,7 +137,9 @@ def test_label_of_a_corrected_batch(c, client, t, in_transaction):
     assert keys(client, t) == [1, 2]
 
     c.load_ok(t[2:], "7\tx\n", {"label": label + "-curl", "comment": "without a digest"})
+    assert "could not be compared" not in caplog.text
     assert load(frame(8), label + "-curl")
+    assert "could not be compared" in caplog.text
 
 
 def test_label_of_a_long_stream(client, t, monkeypatch):

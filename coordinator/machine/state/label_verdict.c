@@ -72,8 +72,8 @@ static int refuse_undone(const struct txn *owner, const struct table *table, con
         snprintf(text, sizeof text, "%s; load the rows with another label%s", why, condition);
     else
         snprintf(text, sizeof text,
-                 "%s in table %s; load only that table's rows with another label%s, because the "
-                 "transaction's other tables may still have theirs",
+                 "%s in table %s; load only that table's rows with another label%s, and check "
+                 "each other table of the transaction, which may still have its rows",
                  why, table->name, condition);
     return refuse(owner, text, msg);
 }

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal, TypeAlias
 
 from ._digest import digest_of, stored_digest, with_digest
-from ._http import Transient, Transport, as_text, expect, route
+from ._http import Transient, Transport, as_text, expect, log, route
 from ._input import Input, InputFailure
 from ._progress import Progress
 from ._schema import TableName
@@ -191,13 +191,20 @@ def transaction_digest(loads: Sequence[Load]) -> str:
 
 def check_same_digest(label: str, earlier: str | None, loads: Sequence[Load]) -> None:
     """Raises RequestError if the label has committed with another digest than that of the loads."""
-    if earlier is not None and earlier != transaction_digest(loads):
+    if earlier is None:
+        log.warning(
+            "label %r has committed, so nothing more was loaded; the values could not be compared, "
+            "because the label is from a backup, another client or a long stream. If they differ, "
+            "use another label",
+            label,
+        )
+    elif earlier != transaction_digest(loads):
         tables = ", ".join(sorted({str(load.name) for load in loads}))
         raise RequestError(
             f"nothing was loaded into {tables}: label {label!r} has stored an earlier batch, and this "
             "one differs from it in its values, columns, order of rows, options or tables. The "
-            "earlier batch stays. If this one corrects it, remove or replace the earlier rows, and "
-            "use another label. If it only repeats that batch, as in another order or with the "
+            "earlier batch stays. If this one corrects it, remove its rows, as with tidegate revert, "
+            "and use another label. If it only repeats that batch, as in another order or with the "
             "current time in a column, do not load it again"
         )
 
