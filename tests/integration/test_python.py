@@ -142,6 +142,15 @@ def test_label_of_a_corrected_batch(c, client, t, in_transaction, caplog):
     assert "could not be compared" in caplog.text
 
 
+def test_label_follows_a_renamed_table(c, client, t):
+    client.load(t, frame(1), label="renamed")
+    c.sql(f"ALTER TABLE {t} RENAME {t[2:]}_old")
+    assert client.load(f"{t}_old", frame(1), label="renamed").repeated
+    c.create_table(t[2:], "k BIGINT, s STRING")
+    with pytest.raises(tidegate.RequestError, match="did not load the same table"):
+        client.load(t, frame(1), label="renamed")
+
+
 def test_label_of_a_long_stream(client, t, monkeypatch):
     """A load sends its comment before the rows, and a transaction after them."""
     monkeypatch.setattr("tidegate._input.KEPT_BYTES_MAX", 1 << 19)

@@ -66,6 +66,30 @@ def test_layout_does_not_count():
     assert digest(long) == digest(long[:5], long[5:]) != digest(long[:-1], long[:1])
 
 
+def test_types_that_no_load_accepts():
+    """The server names such a column in its error, or ignores it. The other columns still count."""
+    union = pa.UnionArray.from_sparse(pa.array([0, 0], pa.int8()), [pa.array([1, 2])])
+    for array in (
+        pa.DictionaryArray.from_arrays([0, None], pa.array([["a"]], pa.list_(pa.string_view()))),
+        pa.StructArray.from_arrays([union], ["u"], mask=pa.array([False, True])),
+        union,
+    ):
+        assert len({digest(pa.table({"k": [1, k], "v": array})) for k in (1, 2)}) == 2
+
+
+def test_a_dictionary_is_decoded_in_pieces(monkeypatch):
+    monkeypatch.setattr("tidegate._digest.STEP_BYTES", 1 << 16)
+    plain = column(["a" * 10_000, None, "b" * 100_000, None] * 100)
+    encoded = pa.table({"v": plain["v"].dictionary_encode()})
+    default = pa.default_memory_pool()
+    pa.set_memory_pool(pool := pa.proxy_memory_pool(default))
+    try:
+        found = digest(encoded)
+    finally:
+        pa.set_memory_pool(default)
+    assert found == digest(plain) and pool.max_memory() < plain.nbytes / 10
+
+
 def test_schema_counts():
     def indexed(name, start):
         index = {"kind": "range", "name": name, "start": start, "stop": start + 1, "step": 1}

@@ -28,6 +28,7 @@ MARK = "data"
 DIGITS = 16  # hexadecimal; a digest is compared with only one other
 COMMENT_BYTES_MAX = 256  # that the server keeps
 STEP_ROWS = 1 << 16  # that are converted at a time
+STEP_BYTES = 16 << 20  # of strings that are decoded from a dictionary at a time
 
 STRINGS = (pa.string(), pa.large_string(), pa.string_view())
 BINARIES = (pa.binary(), pa.large_binary(), pa.binary_view())
@@ -63,9 +64,14 @@ class Digest:
     def _add_array(self, path: Path, array: pa.Array) -> None:
         if len(array) == 0:
             return
+        if len(array) > 1 and _dictionary_bytes(array) > STEP_BYTES:
+            self._add_array(path, array[: len(array) // 2])
+            self._add_array(path, array[len(array) // 2 :])
+            return
         array = _decoded(array)
         kind = array.type
-        if types.is_struct(kind):
+        # No load accepts a union, and pyarrow aborts if it flattens one below a null.
+        if types.is_struct(kind) and not (path and any(types.is_union(f.type) for f in kind)):
             self._note(path, "type", repr(sorted(field.name for field in kind)))
             for field, child in zip(kind, array.flatten()):
                 self._add_array((*path, field.name), child)
@@ -116,12 +122,19 @@ def _is_primitive(kind: pa.DataType) -> bool:
     return bool(types.is_primitive(kind) and not types.is_null(kind))
 
 
+def _dictionary_bytes(array: pa.Array) -> int:
+    """Returns the size of the strings that a dictionary array stands for, or 0 for another array."""
+    if not types.is_dictionary(array.type) or array.type.value_type not in STRINGS + BINARIES:
+        return 0
+    return pc.sum(pc.binary_length(_decoded(array.dictionary)).take(array.indices)).as_py() or 0
+
+
 def _decoded(array: pa.Array) -> pa.Array:
     """Returns the same values in one of fewer layouts."""
     kind = array.type
     if isinstance(kind, pa.BaseExtensionType):
         return _decoded(array.storage)
-    if types.is_dictionary(kind):
+    if types.is_dictionary(kind) and not types.is_nested(kind.value_type):  # or no load accepts it
         return _decoded(array.dictionary).take(array.indices)
     if types.is_map(kind):
         entry = pa.struct([("key", kind.key_type), ("value", kind.item_type)])

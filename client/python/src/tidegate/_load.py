@@ -184,9 +184,13 @@ class Load:
 
 
 def transaction_digest(loads: Sequence[Load]) -> str:
-    """Returns the digest of a transaction's loads, of which only the order within a table counts."""
+    """Returns the digest of a transaction's loads, of which only the order within a table counts.
+
+    It omits the name of a single table, which the server recognizes even after a rename.
+    """
     ordered = sorted(loads, key=lambda load: load.name)
-    return digest_of([(load.name.table, load.digest()) for load in ordered])
+    has_names = len({load.name for load in loads}) > 1
+    return digest_of([(load.name.table if has_names else "", load.digest()) for load in ordered])
 
 
 def check_same_digest(label: str, earlier: str | None, loads: Sequence[Load]) -> None:
