@@ -27,8 +27,8 @@ enum kind {
     RATIO,
     ONE_OF,
     ONE_OF_OR_NULL,
-    MODES, /* a comma-separated list */
-    COLLATION,
+    MODES,     /* a comma-separated list */
+    COLLATION, /* of one of CHARSETS, or the one in `choices` */
     ZONE,
     UNUSED /* tunes something that Tidegate lacks; takes any value, with a warning */
 };
@@ -66,7 +66,7 @@ static const struct variable {
     {"character_set_server", "utf8mb4", ONE_OF, CHARSETS},
     {"character_set_system", "utf8mb4", FIXED, NULL},
     {"collation_connection", "utf8mb4_bin", COLLATION, NULL},
-    {"collation_database", "utf8mb4_bin", COLLATION, NULL},
+    {"collation_database", "utf8mb4_bin", COLLATION, "binary"},
     {"collation_server", "utf8mb4_bin", COLLATION, NULL},
     {"datadir", "", FIXED, NULL},
     {"default_storage_engine", "OLAP", UNUSED, NULL},
@@ -586,6 +586,8 @@ static const char *normalize(const struct variable *variable, const char *value,
     case MODES:
         return is_subset(value, variable->choices) ? normalize_modes(value, space) : NULL;
     case COLLATION:
+        if (variable->choices != NULL && strcasecmp(value, variable->choices) == 0)
+            return variable->choices;
         return len < NAME_BYTES && strchr(value, '_') != NULL &&
                        ascii_list_has(CHARSETS, ',', slice_of(value, strcspn(value, "_")))
                    ? lower_case(value, space)
@@ -616,11 +618,12 @@ static int refuse(const struct variable *variable, const char *value, struct tg_
                                         [COLLATION] = "use a collation of utf8mb4 or utf8",
                                         [ZONE] = "use a zone such as '+02:00' or 'Europe/Berlin'",
                                         [UNUSED] = "use a number or a short text"};
+    const bool lists_choices = variable->choices != NULL && variable->kind != COLLATION;
 
     return tg_fail(msg, CAUSE_VARIABLE_VALUE,
                    "Variable '%s' can't be set to the value of '%.120s'; %s%s", variable->name,
                    value != NULL ? value : "NULL", hints[variable->kind],
-                   variable->choices != NULL ? variable->choices : "");
+                   lists_choices ? variable->choices : "");
 }
 
 static int check_size(const struct sql_session *session, struct tg_errmsg *msg)

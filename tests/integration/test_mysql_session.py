@@ -101,8 +101,10 @@ def test_settings_are_honoured_or_refused(c):
         assert run(db, "SET sql_mode = PIPES_AS_CONCAT, @a = 'x'") == []
         assert run(db, "SELECT @a || k, @@port > 0 FROM t WHERE k = 2") == [("x2", 1)]
         assert run(db, "SELECT /*+ SET_VAR(exec_mem_limit = 1, batch_size = 2) */ 1") == [(1,)]
+        assert run(db, "SET collation_database=binary") == []  # as mariadb-import 11.8 does
         refused = {
             "SET sql_mode = ANSI_QUOTES": 1231,
+            "SET collation_connection = binary": 1231,
             "SET div_precision_increment = 8": 1231,
             "SET collation_connection = latin1_bin": 1231,
             "SET @a = repeat('x', 4001)": 1231,
