@@ -126,7 +126,8 @@ def test_every_arrow_read_has_instants_and_datetime_stays_local(c):
 @pytest.mark.parametrize("form", FORMS)
 def test_create_makes_a_timestamp_in_utc(c, tmp_path, form):
     (path := tmp_path / "f").write_bytes(body_of(form, COMMON + RARE)[0])
-    for table, flags in ("made", ["--key=k"] * (form == "csv")), ("zoned", ["--timezone=EST5EDT"]):
+    zone = "--timezone=America/New_York"
+    for table, flags in ("made", ["--key=k"] * (form == "csv")), ("zoned", [zone]):
         table += form
         output = tide.run(
             "tidegate", "load", "--url", c.address(), f"d.{table}", path, "--create", *flags

@@ -564,7 +564,7 @@ def test_running_again(tool):
     for expected in "Loaded", "Already used: label left_open":
         assert expected in tool.load("t", "k\n1\n", "--create", "-lleft_open")
     tool.c.sql("TRUNCATE TABLE d.t")
-    assert "or its rows have been removed" in tool.load("t", "k\n1\n", "-lleft_open")
+    assert "If its rows have been removed" in tool.load("t", "k\n1\n", "-lleft_open")
     assert tool.rows("t") == []
     assert "the same table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
 
@@ -758,4 +758,5 @@ def test_terminal(tool):
         ],
     )
     real_file = str(next(Path("/usr/share/unicode").rglob("UnicodeData.txt")))
-    on_terminal(["load", "d.t", real_file, "--create"], [(rb"no header.*\[#+ +\].*Loaded", b"")])
+    bar = rb"\[#* +\] +\d+ %"  # whether it has a mark yet depends on the size of libcurl's reads
+    on_terminal(["load", "d.t", real_file, "--create"], [(rb"no header.*%b.*Loaded" % bar, b"")])

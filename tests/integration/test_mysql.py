@@ -37,7 +37,8 @@ def show(db, statement, *columns):
 
 def mariadb(node, *args):
     host, port = node.mysql.split(":")
-    command = ["mariadb", "--no-defaults", "-h", host, "-P", port, "-u", "root", "-BN", *args]
+    command = ["mariadb", "--no-defaults", "--skip-ssl", "-h", host, "-P", port, "-u", "root"]
+    command += ["-BN", *args]
     result = subprocess.run(command, capture_output=True, text=True, timeout=tide.DEADLINE_S)
     return result.stdout + result.stderr
 

@@ -407,7 +407,8 @@ def test_mariadb_import(c, db, tmp_path):
     run(db, "CREATE TABLE t (k INT, s STRING)")
     (tmp_path / "t.txt").write_text("1\t東京\n2\t\\N\n")
     host, port = c.coordinators[0].mysql.split(":")
-    command = ["mariadb-import", "--no-defaults", "-h", host, "-P", port, "-uroot", "--local"]
+    command = ["mariadb-import", "--no-defaults", "--skip-ssl", "-h", host, "-P", port]
+    command += ["-uroot", "--local"]
     subprocess.run([*command, db.name, tmp_path / "t.txt"], check=True, timeout=tide.DEADLINE_S)
     assert rows(db) == [(1, "東京"), (2, None)]
 

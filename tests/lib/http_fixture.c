@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/check.h"
 #include "common/http/http_router.h"
 
 /* ---- the server under test ---- */
@@ -269,6 +270,17 @@ static void *http_fixture_run(void *data)
     return NULL;
 }
 
+/* Opens the loop, which must not happen on the test's thread. Since version 1.45, libuv gives a loop an
+ * io_uring. Some time after that is closed, Linux interrupts the thread that created it, and a call on a
+ * socket with a timeout then fails with EINTR. */
+static void *open_loop(void *data)
+{
+    struct http_fixture *fixture = data;
+
+    TG_CHECK(loop_open(&fixture->loop, NULL) == 0);
+    return NULL;
+}
+
 static int open_fixture(void **state, uint32_t time_factor)
 {
     struct http_fixture *fixture = calloc(1, sizeof *fixture);
@@ -278,7 +290,10 @@ static int open_fixture(void **state, uint32_t time_factor)
                                           .idle_timeout_ms = time_factor * IDLE_MS,
                                           .drain_timeout_ms = time_factor * DRAIN_MS};
     struct http_server_handlers handlers = {.on_request = on_request, .ctx = fixture};
-    assert_int_equal(loop_open(&fixture->loop, NULL), 0);
+    pthread_t opener;
+
+    assert_int_equal(pthread_create(&opener, NULL, open_loop, fixture), 0);
+    pthread_join(opener, NULL);
     assert_int_equal(http_server_open(fixture->loop, &options, &handlers, &fixture->server, NULL),
                      0);
     fixture->port = http_server_port(fixture->server);
