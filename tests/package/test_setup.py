@@ -436,7 +436,7 @@ def test_system_library_is_used_if_it_fits(system, name, version, static, fits):
     ("name", "fitting", "unfit"),
     [
         ("lmdb", ["0.9.24", "0.9.35"], ["0.9.23", "0.9.70", "0.9.90", "1.0.2"]),
-        ("rdkafka", ["2.6.1", "2.16.0"], ["2.0.2", "2.6.0"]),
+        ("rdkafka", ["2.10.1", "2.16.0"], ["2.0.2", "2.8.0", "2.10.0"]),
     ],
 )
 def test_versions_that_the_real_pins_accept(system, name, fitting, unfit):
@@ -482,7 +482,7 @@ def test_cmake_names_everything_that_is_missing(system):
     env = os.environ | {"PKG_CONFIG_LIBDIR": str(system.home / "pc"), "PKG_CONFIG_PATH": ""}
     result = subprocess.run(command, env=env, capture_output=True, text=True)
     assert result.returncode != 0 and "libuv" not in result.stderr
-    for name in ("rdkafka>=2.6.1", "libzstd", "yyjson>=", 'found "0.18.0"'):
+    for name in ("rdkafka>=2.10.1", "libzstd", "yyjson>=", 'found "0.18.0"'):
         assert name in result.stderr
     assert "lmdb" not in result.stderr.lower()
     for version in ("0.9.70", "1.0.2"):  # the system is upgraded under the build directory

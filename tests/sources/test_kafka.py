@@ -268,6 +268,30 @@ def test_numeric_offset_after_a_long_gap(cluster, kafka, expired):
     assert f"offset {103 if expired else 2} of partition 0 has changed" in reason
 
 
+def test_topic_is_created_again_with_the_same_messages(cluster, kafka, monkeypatch):
+    """The participant keeps the job's Kafka client, which thus sees new ids under one name. An
+    unpatched librdkafka 2.8.0 then uses freed memory, which these tunables make glibc overwrite."""
+    monkeypatch.setenv("GLIBC_TUNABLES", "glibc.malloc.tcache_count=0:glibc.malloc.perturb=165")
+
+    def fill(count):
+        kafka.create_topic("again")
+        producer = Producer({**kafka.client_config, "enable.idempotence": True})
+        for value in messages(range(count)):
+            producer.produce("again", value, timestamp=now_ms)
+        assert producer.flush(tide.DEADLINE_S) == 0
+
+    now_ms = int(time.time() * 1000)
+    fill(1)
+    job = start(cluster(), kafka.address, "t", source={"kafka_topic": "again"})
+    for count in range(1, 7):
+        job.wait_keys(list(range(count)))
+        job.control("PAUSE")
+        results(kafka.admin.delete_topics(["again"]))
+        fill(count + 1)
+        job.control("RESUME")
+    job.wait_keys(list(range(7)))
+
+
 def test_compressed_and_large_messages(cluster, kafka):
     kafka.create_topic("codecs")
     for key, codec in enumerate(["gzip", "snappy", "lz4", "zstd"]):
