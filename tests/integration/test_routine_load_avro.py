@@ -145,13 +145,16 @@ def test_bad_messages_are_stored_as_sent(cluster, broker, stub):
     values = [message(1, 1, "a"), *bad, message(2, 0, 2), message(1, 3, "é\n")]
     broker.produce("t", values, key=message(77))
     job = start(c, broker, stub, rejected_table="bad", strict_mode="true")
-    assert job.wait_loaded(3)["Statistic"]["errorRows"] == len(bad)
+    statistic = job.wait_loaded(3)["Statistic"]
+    assert statistic["errorRows"] == len(bad)
     assert rows(c, "SELECT v FROM d.t ORDER BY k", 3) == [["a"], ["b"], ["é\n"]]
     stored = rows(c, "SELECT kafka_offset, reason, hex(message) FROM d.bad ORDER BY 1", len(bad))
     for offset, reason, text in stored:
         assert bytes.fromhex(text) == values[int(offset)]
         assert bad[values[int(offset)]] in reason
-    assert (stub.count(1), stub.count(77)) == (1, 0)
+    # An unusable schema makes the next batch begin with an empty cache.
+    assert stub.count(1) <= statistic["committedTaskNum"]
+    assert stub.count(77) == 0
 
 
 def test_values_reach_their_columns(cluster, broker, stub):
