@@ -121,7 +121,22 @@ static int remove_hints(const struct lake_round *round, struct tg_errmsg *msg)
     return err == 0 && has_alias ? lake_hint_remove(&round->store, EXPORT_ALIAS, msg) : err;
 }
 
-int lake_withdraw(const struct lake_round *round, bool has_successor, struct tg_errmsg *msg)
+/* Returns the owner of a location. `load_err` is what lake_location_load returned for `state`. */
+static enum lake_owner find_owner(const struct lake_round *round, const struct iceberg_state *state,
+                                  int load_err)
+{
+    if (load_err == 0 && state->self.number > 0)
+        return state->table == round->id && strcmp(state->cluster, round->cluster) == 0
+                   ? LAKE_OWNER_TABLE
+                   : LAKE_OWNER_OTHER;
+    /* If the state is lost or damaged, the job's progress shows that the location was its own. */
+    if (round->number > 0)
+        return LAKE_OWNER_TABLE;
+    return load_err == 0 ? LAKE_OWNER_NONE : LAKE_OWNER_OTHER;
+}
+
+int lake_withdraw(const struct lake_round *round, bool has_successor, enum lake_owner *owner,
+                  struct tg_errmsg *msg)
 {
     const struct read_memory memory =
         read_memory_begin(round->reader, round->user, round->store.s3.stop, true);
@@ -133,10 +148,8 @@ int lake_withdraw(const struct lake_round *round, bool has_successor, struct tg_
     if (err == 0)
         err = lake_location_load(&location, 0, msg);
     const bool has_state = err == 0 && state->self.number > 0;
-    /* If the state is lost or damaged, the job's progress shows that the location was its own. */
-    const bool is_ours =
-        has_state ? state->table == round->id && strcmp(state->cluster, round->cluster) == 0
-                  : round->number > 0;
+    *owner = find_owner(round, state, err);
+    const bool is_ours = *owner == LAKE_OWNER_TABLE;
     if (err == TG_CONFLICT || err == TG_CORRUPT)
         err = 0;
     if (has_state && catalog.database_location != NULL && state->catalog_table[0] != '\0')
@@ -164,17 +177,31 @@ static int note_any_file(void *data, const char *name)
     return 0;
 }
 
-int lake_find_remaining_files(const struct lake_round *round, struct tg_errmsg *unerased,
-                              struct tg_errmsg *msg)
+/* Sets the bool at `data` for a file that an export has written for its first commit. */
+static int note_first_file(void *data, const char *name)
 {
+    struct iceberg_object object;
+    enum iceberg_kind kind;
+
+    *(bool *)data |= iceberg_object_parse(name, &object, &kind) && object.number == 1;
+    return 0;
+}
+
+int lake_find_remaining_files(const struct lake_round *round, enum lake_owner owner,
+                              struct tg_errmsg *unerased, struct tg_errmsg *msg)
+{
+    int (*note)(void *, const char *) = owner == LAKE_OWNER_TABLE ? note_any_file : note_first_file;
     struct object_store *store = NULL;
     bool has_files = false;
+
+    if (owner == LAKE_OWNER_OTHER)
+        return 0;
     int err = object_store_open(&round->store, &store, msg);
 
     if (err == 0)
-        err = object_store_list(store, "data/", note_any_file, &has_files, msg);
+        err = object_store_list(store, "data/", note, &has_files, msg);
     if (err == 0 && !has_files) /* manifests and states have the bounds of columns */
-        err = object_store_list(store, "metadata/", note_any_file, &has_files, msg);
+        err = object_store_list(store, "metadata/", note, &has_files, msg);
     if (err == 0 && has_files)
         tg_fail(unerased, TG_BUSY,
                 "the purged table %s had an erasure deadline, but its rows are still in \"%s\"; "

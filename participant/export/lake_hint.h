@@ -19,14 +19,23 @@ int lake_alias_find(const struct object_store_options *location, bool *exists,
 int lake_alias_update(const struct object_store_options *location, uint64_t number,
                       struct tg_errmsg *msg);
 
+enum lake_owner {
+    LAKE_OWNER_NONE,  /* nothing was committed to the location, as far as the job can tell */
+    LAKE_OWNER_TABLE, /* the round's table */
+    LAKE_OWNER_OTHER  /* another table, cluster or program */
+};
+
 /* Removes the hints of the round's table and of its alias, and the table's entry in an external
  * catalog. Does nothing if the location has another table. With `has_successor`, an entry under the
- * table's last name is left for the job of the table that has this name now. */
-int lake_withdraw(const struct lake_round *round, bool has_successor, struct tg_errmsg *msg);
+ * table's last name is left for the job of the table that has this name now. On success, sets
+ * *owner to the owner of the location. */
+int lake_withdraw(const struct lake_round *round, bool has_successor, enum lake_owner *owner,
+                  struct tg_errmsg *msg);
 
 /* Fills `unerased` with a request to delete the location of the round's purged table, unless the
- * location has no files left. */
-int lake_find_remaining_files(const struct lake_round *round, struct tg_errmsg *unerased,
-                              struct tg_errmsg *msg);
+ * location has no files of that table. `owner` is from lake_withdraw. In a location without an owner,
+ * only the files of an unfinished first round count. */
+int lake_find_remaining_files(const struct lake_round *round, enum lake_owner owner,
+                              struct tg_errmsg *unerased, struct tg_errmsg *msg);
 
 #endif

@@ -35,12 +35,23 @@ def start(cluster, *nodes, key="UNIQUE", properties=DEADLINE, rows=100, buckets=
     return c
 
 
-def export(c, table="t", **properties):
+def create_export(c, table="t", **properties):
     properties = {"interval": 1, "keep_seconds": 1, "write_mode": "merge-on-read"} | properties
     text = ", ".join(f"'{name}' = '{value}'" for name, value in properties.items())
     folder = "lake" if table == "DATABASE" else "lake/t"
     c.sql(f"CREATE EXPORT d.e ON {table} TO '{c.folder}/exports/{folder}' PROPERTIES ({text})")
-    tide.wait_until("the table is exported", lambda: "metadata/version-hint.text" in objects(c))
+
+
+def export(c, table="t", **properties):
+    """Creates the export, and waits until both the location and the job have its first commit."""
+
+    def is_exported():
+        shown = c.sql("SHOW EXPORT FROM d")
+        job = dict(zip((column["name"] for column in shown["meta"]), shown["data"][-1]))
+        return "metadata/version-hint.text" in objects(c) and int(job["Rows"]) > 0
+
+    create_export(c, table, **properties)
+    tide.wait_until("the table is exported", is_exported)
 
 
 def objects(c):
@@ -352,6 +363,51 @@ def test_files_of_a_purged_table_are_reported(cluster, exported, dropped):
     assert causes(c)
     c.sql(f"STOP EXPORT {db}.e")
     wait_cause(c)
+
+
+def start_participant(c):
+    """Starts the stopped participant, with the folder that the local cluster had allowed."""
+    c.participants[0].set_option("export_folders", f"{c.folder}/exports")
+    c.participants[0].start()
+
+
+@pytest.mark.parametrize("has_committed", [True, False])
+def test_files_of_an_interrupted_first_round_are_reported(cluster, has_committed):
+    """An earlier job writes the files, so that the purge always finds a job without progress."""
+    c = start(cluster)
+    export(c)
+    c.sql("STOP EXPORT d.e")
+    c.participants[0].stop()
+    if not has_committed:
+        for path in Path(c.folder, "exports/lake/t/metadata").iterdir():
+            path.unlink()
+    create_export(c)
+    c.sql("DROP TABLE d.t")
+    c.sql("PURGE CATALOG RECYCLE BIN")
+    start_participant(c)
+    tide.wait_until(
+        "it is named", lambda: "delete that folder" in str(c.sql("SHOW EXPORT FOR d.e"))
+    )
+    assert in_lake(c) and causes(c) == {"t": "export e has the files of the purged table"}
+
+
+@pytest.mark.slow
+def test_files_of_another_table_are_not_reported(cluster):
+    c = start(cluster)
+    c.create_table("u", "k INT")
+    c.load_ok("u", "1\n")
+    export(c, "u")
+    c.sql("STOP EXPORT d.e")
+    c.participants[0].stop()
+    before = objects(c)
+    create_export(c)
+    c.sql("DROP TABLE d.t")
+    c.sql("PURGE CATALOG RECYCLE BIN")
+    assert causes(c)
+    start_participant(c)
+    tide.wait_until("the job has ended", lambda: not causes(c), seconds=180, every=1)
+    assert "delete that folder" not in str(c.sql("SHOW ALL EXPORT FOR d.e"))
+    assert objects(c) == before
 
 
 @pytest.mark.long

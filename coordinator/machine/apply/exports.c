@@ -146,7 +146,8 @@ void export_note_purge(struct state *state, const struct table *table)
     for (uint32_t i = 0; retention->erasure.seconds > 0 && i < retention->hold_count; i++) {
         const struct job *holder = export_with_hold(state, &retention->holds[i]);
 
-        if (holder == NULL || holder->lake.progress.number == 0)
+        /* A job without progress is marked too, because its first round may have written files. */
+        if (holder == NULL)
             continue;
         struct job *job = jobs_find(&state->jobs, holder->id);
         properties_set(&job->targets[0].headers, EXPORT_UNERASED_TABLE, table->name);

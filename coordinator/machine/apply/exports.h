@@ -43,8 +43,8 @@ int export_check_unexported(const struct state *state, const struct table *table
  * caller skips a table that will have "export" = "false" under its new name. */
 int export_check_rename(const struct state *state, db_id db, const char *from, const char *to,
                         struct tg_errmsg *msg);
-/* Called before a table is purged. If the table has an erasure deadline, marks each export that has
- * written its rows. Such a job does not end until the user has deleted its files, or stops it. */
+/* Called before a table is purged. If the table has an erasure deadline, marks each of its exports.
+ * Such a job does not end until a task has found no files of the table, or the user stops it. */
 void export_note_purge(struct state *state, const struct table *table);
 /* The last name of the purged table if export_note_purge has marked the job, or NULL. */
 const char *export_unerased_table(const struct job *job);

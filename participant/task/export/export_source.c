@@ -161,13 +161,14 @@ static int withdraw(struct lake_round *round, const struct msg_task *order,
                     struct export_progress *progress, struct lake_result *result,
                     struct tg_errmsg *msg)
 {
-    int err = lake_withdraw(round, order->has_successor, msg);
+    enum lake_owner owner;
+    int err = lake_withdraw(round, order->has_successor, &owner, msg);
 
     progress->is_withdrawn = true; /* perhaps in part */
     if (err == 0)
         err = confirm_withdrawal(round, msg);
     if (err == 0 && properties_get(&order->target.headers, EXPORT_UNERASED_TABLE) != NULL)
-        err = lake_find_remaining_files(round, &result->unerased, msg);
+        err = lake_find_remaining_files(round, owner, &result->unerased, msg);
     if (err != 0 || order->work != EXPORT_WORK_LAST_ROUND)
         return err;
     round->is_dropped = round->omits_hint = true;

@@ -431,6 +431,21 @@ static void test_a_purged_table_keeps_its_job_until_its_files_are_deleted(void *
     assert_int_equal(jobs()->count, 2);
 }
 
+static void test_a_purge_during_the_first_round_is_followed_by_a_search_for_files(void **state)
+{
+    (void)state;
+    coordinator_scene_commit_visibly(&f.scene);
+    sql("ALTER TABLE t SET ('erasure_seconds' = '100')");
+    sql(EXPORT ")");
+    finish(task_of(""));
+    assert_non_null(task_of("t")); /* this round may write files, but never replies */
+    sql("DROP DATABASE d FORCE");
+    struct call *call = task_of("t");
+    assert_non_null(call);
+    assert_int_equal(call->order.lake.progress.number, 0);
+    assert_non_null(properties_get(&call->order.target.headers, "unerased_table"));
+}
+
 /* Runs the statement that consists of `verb` and the export e of a purged database. */
 static void expect_of_purged(const char *verb, db_id db, const char *part)
 {
@@ -576,6 +591,7 @@ int main(void)
         TEST(test_a_name_keeps_its_erasure_deadline),
         TEST(test_names_are_sent_again_when_an_alias_joins_the_set),
         TEST(test_a_purged_table_keeps_its_job_until_its_files_are_deleted),
+        TEST(test_a_purge_during_the_first_round_is_followed_by_a_search_for_files),
         TEST(test_unerased_files_keep_the_failing_export_of_a_purged_database),
         TEST(test_only_its_export_reads_a_dropped_table),
         TEST(test_the_first_round_has_all_of_many_tables),
