@@ -40,7 +40,9 @@ RARE = instants("2024-10-27T01:30:00Z", "9999-12-31T23:59:59.999999Z", "0001-01-
 @pytest.fixture(scope="module")
 def c(tmp_path_factory):
     lake = tmp_path_factory.mktemp("lake")
-    with tide.Cluster(1, 1, participant=[f"export_folders={lake}"], tls=False) as started:
+    with tide.Cluster(
+        1, 1, tide.WAIT_VISIBLE, participant=[f"export_folders={lake}"], tls=False
+    ) as started:
         started.lake = lake
         started.sql("SET GLOBAL time_zone = 'Europe/Berlin'")
         started.sql("CREATE DATABASE d")

@@ -216,7 +216,7 @@ def test_remedy_spares_the_other_tables(cluster):
         txn = c.begin(label)
         for table in "t", "u":
             c.precommit(table, b"1\n", {"txn_id": str(txn)})
-        c.end_txn(txn, "commit")
+        c.commit(txn)
         c.sql(statement)
         for message in begin(c, "", label)["msg"], begin(c, "t", label)["msg"]:
             assert "load only that table's rows with another label" in message

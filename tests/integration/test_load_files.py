@@ -39,7 +39,7 @@ class Tool:
 
 @pytest.fixture
 def tool(cluster, tmp_path, monkeypatch):
-    c = cluster(1, 1)
+    c = cluster(1, 1, tide.WAIT_VISIBLE)
     monkeypatch.setenv("TIDEGATE_URL", f"127.0.0.1:1,{c.address()}")
     return Tool(c, tmp_path)
 

@@ -47,7 +47,7 @@ def programs(tmp_path_factory):
 @pytest.fixture(scope="module")
 def shared(programs):
     options = ["loads_memory_bytes=128m", "streaming_load_max_mb=64"]
-    with tide.Cluster(participant=options, programs=programs) as c:
+    with tide.Cluster(coordinator=tide.WAIT_VISIBLE, participant=options, programs=programs) as c:
         yield c
 
 

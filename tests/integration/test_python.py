@@ -22,7 +22,7 @@ from python_client import frame, keys, new_table, reader
 
 @pytest.fixture(scope="module")
 def c():
-    with tide.Cluster(1, 1) as c:
+    with tide.Cluster(1, 1, tide.WAIT_VISIBLE) as c:
         c.sql("CREATE DATABASE d")
         yield c
 

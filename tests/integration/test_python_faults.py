@@ -21,7 +21,7 @@ LOAD = b"/_load?"
 
 @pytest.fixture(scope="module")
 def c():
-    with tide.Cluster(1, 1) as c:
+    with tide.Cluster(1, 1, tide.WAIT_VISIBLE) as c:
         c.sql("CREATE DATABASE d")
         yield c
 

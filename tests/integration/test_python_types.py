@@ -99,7 +99,7 @@ numbers = itertools.count()
 
 @pytest.fixture(scope="module")
 def c():
-    with tide.Cluster(1, 1) as c:
+    with tide.Cluster(1, 1, tide.WAIT_VISIBLE) as c:
         yield c
 
 

@@ -152,8 +152,8 @@ def test_bad_messages_are_stored_as_sent(cluster, broker, stub):
     for offset, reason, text in stored:
         assert bytes.fromhex(text) == values[int(offset)]
         assert bad[values[int(offset)]] in reason
-    # An unusable schema makes the next batch begin with an empty cache.
-    assert stub.count(1) <= statistic["committedTaskNum"]
+    # An unusable schema makes the next task begin with an empty cache.
+    assert stub.count(1) <= statistic["committedTaskNum"] + statistic["abortedTaskNum"]
     assert stub.count(77) == 0
 
 
