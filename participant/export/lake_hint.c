@@ -121,18 +121,14 @@ static int remove_hints(const struct lake_round *round, struct tg_errmsg *msg)
     return err == 0 && has_alias ? lake_hint_remove(&round->store, EXPORT_ALIAS, msg) : err;
 }
 
-/* Returns the owner of a location. `load_err` is what lake_location_load returned for `state`. */
-static enum lake_owner find_owner(const struct lake_round *round, const struct iceberg_state *state,
-                                  int load_err)
+/* Returns the owner of a location. `state` is NULL if the location has no readable one. */
+static enum lake_owner find_owner(const struct lake_round *round, const struct iceberg_state *state)
 {
-    if (load_err == 0 && state->self.number > 0)
-        return state->table == round->id && strcmp(state->cluster, round->cluster) == 0
-                   ? LAKE_OWNER_TABLE
-                   : LAKE_OWNER_OTHER;
-    /* If the state is lost or damaged, the job's progress shows that the location was its own. */
-    if (round->number > 0)
-        return LAKE_OWNER_TABLE;
-    return load_err == 0 ? LAKE_OWNER_NONE : LAKE_OWNER_OTHER;
+    if (state == NULL) /* the job's progress shows that the location was its own */
+        return round->number > 0 ? LAKE_OWNER_TABLE : LAKE_OWNER_UNKNOWN;
+    return state->table == round->id && strcmp(state->cluster, round->cluster) == 0
+               ? LAKE_OWNER_TABLE
+               : LAKE_OWNER_OTHER;
 }
 
 int lake_withdraw(const struct lake_round *round, bool has_successor, enum lake_owner *owner,
@@ -148,7 +144,7 @@ int lake_withdraw(const struct lake_round *round, bool has_successor, enum lake_
     if (err == 0)
         err = lake_location_load(&location, 0, msg);
     const bool has_state = err == 0 && state->self.number > 0;
-    *owner = find_owner(round, state, err);
+    *owner = find_owner(round, has_state ? state : NULL);
     const bool is_ours = *owner == LAKE_OWNER_TABLE;
     if (err == TG_CONFLICT || err == TG_CORRUPT)
         err = 0;
@@ -177,20 +173,21 @@ static int note_any_file(void *data, const char *name)
     return 0;
 }
 
-/* Sets the bool at `data` for a file that an export has written for its first commit. */
-static int note_first_file(void *data, const char *name)
+/* Sets the bool at `data` for a file that an export has written. */
+static int note_exported_file(void *data, const char *name)
 {
     struct iceberg_object object;
     enum iceberg_kind kind;
 
-    *(bool *)data |= iceberg_object_parse(name, &object, &kind) && object.number == 1;
+    *(bool *)data |= iceberg_object_parse(name, &object, &kind);
     return 0;
 }
 
 int lake_find_remaining_files(const struct lake_round *round, enum lake_owner owner,
                               struct tg_errmsg *unerased, struct tg_errmsg *msg)
 {
-    int (*note)(void *, const char *) = owner == LAKE_OWNER_TABLE ? note_any_file : note_first_file;
+    const bool is_certain = owner == LAKE_OWNER_TABLE;
+    int (*note)(void *, const char *) = is_certain ? note_any_file : note_exported_file;
     struct object_store *store = NULL;
     bool has_files = false;
 
@@ -204,9 +201,10 @@ int lake_find_remaining_files(const struct lake_round *round, enum lake_owner ow
         err = object_store_list(store, "metadata/", note, &has_files, msg);
     if (err == 0 && has_files)
         tg_fail(unerased, TG_BUSY,
-                "the purged table %s had an erasure deadline, but its rows are still in \"%s\"; "
-                "delete that folder, and then run %s EXPORT",
-                round->table, object_store_url(store),
+                "the purged table %s had an erasure deadline, but its rows %s in \"%s\"; "
+                "delete that folder%s, and then run %s EXPORT",
+                round->table, is_certain ? "are still" : "may still be", object_store_url(store),
+                is_certain ? "" : " unless another table was exported to it",
                 round->catalog.database_location != NULL ? "RESUME" : "STOP");
     object_store_close(store);
     return err;

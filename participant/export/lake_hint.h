@@ -20,9 +20,9 @@ int lake_alias_update(const struct object_store_options *location, uint64_t numb
                       struct tg_errmsg *msg);
 
 enum lake_owner {
-    LAKE_OWNER_NONE,  /* nothing was committed to the location, as far as the job can tell */
-    LAKE_OWNER_TABLE, /* the round's table */
-    LAKE_OWNER_OTHER  /* another table, cluster or program */
+    LAKE_OWNER_UNKNOWN, /* the location has no readable state, and the job has no progress */
+    LAKE_OWNER_TABLE,   /* the round's table */
+    LAKE_OWNER_OTHER    /* another table or cluster */
 };
 
 /* Removes the hints of the round's table and of its alias, and the table's entry in an external
@@ -33,8 +33,8 @@ int lake_withdraw(const struct lake_round *round, bool has_successor, enum lake_
                   struct tg_errmsg *msg);
 
 /* Fills `unerased` with a request to delete the location of the round's purged table, unless the
- * location has no files of that table. `owner` is from lake_withdraw. In a location without an owner,
- * only the files of an unfinished first round count. */
+ * location has no files of that table. `owner` is from lake_withdraw. If that is unknown, only files
+ * that an export has written count, and the request asks the user to check them. */
 int lake_find_remaining_files(const struct lake_round *round, enum lake_owner owner,
                               struct tg_errmsg *unerased, struct tg_errmsg *msg);
 

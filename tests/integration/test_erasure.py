@@ -106,6 +106,12 @@ def wait_cause(c, **expected):
     assert causes(c) == expected
 
 
+def wait_folder_named(c, db="d"):
+    """Waits until a task of export e has found the files of a purged table."""
+    show = f"SHOW EXPORT FOR {db}.e"
+    tide.wait_until("the folder is named", lambda: "delete that folder" in str(c.sql(show)))
+
+
 def wait_erased(c, value=SECRET, rows=None):
     """Sets the deadline, and waits until that has passed and is met. Keeps loading `rows`, if any."""
     seconds = BUSY_SECONDS if rows else 4
@@ -358,8 +364,9 @@ def test_files_of_a_purged_table_are_reported(cluster, exported, dropped):
     [db] = {
         t["db"] for p in c.status("/api/status")["problems"] for t in p["tables"] if "name" in t
     }
-    assert "delete that folder" in str(c.sql(f"SHOW EXPORT FOR {db}.e"))
+    wait_folder_named(c, db)
     c.sql(f"RESUME EXPORT {db}.e")
+    wait_folder_named(c, db)
     assert causes(c)
     c.sql(f"STOP EXPORT {db}.e")
     wait_cause(c)
@@ -371,24 +378,39 @@ def start_participant(c):
     c.participants[0].start()
 
 
-@pytest.mark.parametrize("has_committed", [True, False])
-def test_files_of_an_interrupted_first_round_are_reported(cluster, has_committed):
+@pytest.mark.parametrize("missing", ["nothing", "*", "*.state"])
+def test_files_of_an_interrupted_first_round_are_reported(cluster, missing):
     """An earlier job writes the files, so that the purge always finds a job without progress."""
     c = start(cluster)
     export(c)
     c.sql("STOP EXPORT d.e")
     c.participants[0].stop()
-    if not has_committed:
-        for path in Path(c.folder, "exports/lake/t/metadata").iterdir():
-            path.unlink()
+    for path in list(Path(c.folder, "exports/lake/t/metadata").glob(missing)):
+        path.unlink()
     create_export(c)
     c.sql("DROP TABLE d.t")
     c.sql("PURGE CATALOG RECYCLE BIN")
     start_participant(c)
-    tide.wait_until(
-        "it is named", lambda: "delete that folder" in str(c.sql("SHOW EXPORT FOR d.e"))
-    )
+    wait_folder_named(c)
     assert in_lake(c) and causes(c) == {"t": "export e has the files of the purged table"}
+    assert ("may still be" in str(c.sql("SHOW EXPORT FOR d.e"))) == (missing != "nothing")
+
+
+@pytest.mark.long
+def test_export_that_is_paused_before_its_first_round_is_reported(cluster):
+    c = start(cluster)
+    export(c)
+    c.sql("STOP EXPORT d.e")
+    delete(c)
+    c.participants[0].stop()
+    create_export(c)
+    c.sql("PAUSE EXPORT d.e")
+    start_participant(c)
+    tide.wait_until("the replicas are erased", lambda: not in_replicas(c))
+    wait_cause(c, t="export e is paused")
+    assert in_lake(c)
+    c.sql("RESUME EXPORT d.e")
+    wait_erased(c)
 
 
 @pytest.mark.slow

@@ -9,8 +9,9 @@
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/state/txn_access.h"
 
-/* For how long the exports of a purged database are retried, unless their files await erasure. */
-enum { EXPORT_ORPHAN_MS = 3600000 };
+/* For how long a withdrawal is retried if its database is purged or its job has no progress, unless
+ * files await erasure. */
+enum { WITHDRAWAL_RETRY_MS = 3600000 };
 
 /* The live table with this name in the job's database, unless that is the job's own table. */
 static const struct table *other_table(const struct state *state, const struct job *job,
@@ -99,9 +100,9 @@ bool export_may_end(const struct job_view *view, const struct job *job)
                slot->started_ms >= planner->round.late_until_ms;
     if (export_unerased_table(job) != NULL) /* the status reports the files only through this job */
         return false;
-    return job->lake.progress.number == 0 ||
-           (catalog_stored_database(&view->state->catalog, job->db) == NULL &&
-            view->now_ms >= planner->round.failing_since_ms + EXPORT_ORPHAN_MS);
+    const bool may_give_up = job->lake.progress.number == 0 ||
+                             catalog_stored_database(&view->state->catalog, job->db) == NULL;
+    return may_give_up && view->now_ms >= planner->round.failing_since_ms + WITHDRAWAL_RETRY_MS;
 }
 
 void export_list_due_names(const struct job_view *view, struct job_planner *planner,

@@ -9,6 +9,16 @@
 #include "coordinator/machine/state/erasure.h"
 #include "coordinator/machine/state/horizon.h"
 
+/* Whether the table's deadline has passed since `since_us`, which is a time of the replicated state. */
+static bool has_deadline_passed(const struct state *state, const struct table *table,
+                                uint64_t since_us, uint64_t elapsed_ms)
+{
+    const uint64_t idle_ms = elapsed_ms > state->elapsed_ms ? elapsed_ms - state->elapsed_ms : 0;
+
+    return since_us + table->retention.erasure.seconds * UINT64_C(1000000) <=
+           state->timestamp_us + idle_ms * 1000;
+}
+
 /* Checks for deleted rows that no clean removes. */
 static int check_hidden(const struct state *state, const struct table *table, version_t due,
                         uint64_t elapsed_ms, struct tg_errmsg *why)
@@ -20,12 +30,9 @@ static int check_hidden(const struct state *state, const struct table *table, ve
             is_recycled(&table->recycled)
                 ? &table->recycled
                 : &catalog_stored_database(&state->catalog, table->db)->recycled;
-        const uint64_t idle_ms =
-            elapsed_ms > state->elapsed_ms ? elapsed_ms - state->elapsed_ms : 0;
-        const uint64_t deadline_us =
-            entry->dropped_us + retention->erasure.seconds * UINT64_C(1000000);
 
-        if (retention->erasure.erased < due || deadline_us <= state->timestamp_us + idle_ms * 1000)
+        if (retention->erasure.erased < due ||
+            has_deadline_passed(state, table, entry->dropped_us, elapsed_ms))
             return tg_fail(why, TG_BUSY, "the table is in the recycle bin");
     }
     for (uint32_t i = 0; i < table->recycled_partition_count; i++) {
@@ -101,15 +108,19 @@ static int check_replicas(const struct health *health, const struct table *table
     return 0;
 }
 
+/* Checks for exports whose files may have deleted rows. A new job gets one deadline for its first round. */
 static int check_exports(const struct state *state, const struct table *table, version_t due,
-                         struct tg_errmsg *why)
+                         uint64_t elapsed_ms, struct tg_errmsg *why)
 {
     const struct table_retention *retention = &table->retention;
 
     for (uint32_t i = 0; i < retention->hold_count; i++) {
         const struct job *job = export_with_hold(state, &retention->holds[i]);
 
-        if (job == NULL || job->lake.progress.number == 0 || job->lake.progress.erased >= due)
+        if (job == NULL || !export_may_have_files(state, job) || job->lake.progress.erased >= due)
+            continue;
+        if (job->lake.progress.number == 0 &&
+            !has_deadline_passed(state, table, job->created_us, elapsed_ms))
             continue;
         if (job->state != JOB_RUNNING || table->in_recycle_bin)
             return tg_fail(why, TG_BUSY, "export %s is paused", job->name);
@@ -129,7 +140,7 @@ bool erasure_is_overdue(const struct state *state, const struct table *table, ui
 
     return due > 0 && (table->retention.erasure.erased < due ||
                        check_hidden(state, table, due, elapsed_ms, NULL) != 0 ||
-                       check_exports(state, table, due, NULL) != 0);
+                       check_exports(state, table, due, elapsed_ms, NULL) != 0);
 }
 
 void erasure_explain(const struct state *state, const struct health *health,
@@ -149,6 +160,6 @@ void erasure_explain(const struct state *state, const struct health *health,
         tg_fail(why, TG_BUSY, "transaction %" PRIu64 " may have a dropped column", txn->id);
     else if (oldest < due)
         tg_fail(why, TG_BUSY, "a read, restore or rebucketing needs version %" PRIu64, oldest);
-    else if (check_exports(state, table, due, why) == 0)
+    else if (check_exports(state, table, due, elapsed_ms, why) == 0)
         tg_fail(why, TG_BUSY, "the replicas have yet to finish a clean");
 }

@@ -139,6 +139,11 @@ int export_check_rename(const struct state *state, db_id db, const char *from, c
     return 0;
 }
 
+bool export_may_have_files(const struct state *state, const struct job *job)
+{
+    return job->lake.progress.number > 0 || !jobs_definition(&state->jobs, job)->outdated;
+}
+
 void export_note_purge(struct state *state, const struct table *table)
 {
     const struct table_retention *retention = &table->retention;
@@ -146,8 +151,7 @@ void export_note_purge(struct state *state, const struct table *table)
     for (uint32_t i = 0; retention->erasure.seconds > 0 && i < retention->hold_count; i++) {
         const struct job *holder = export_with_hold(state, &retention->holds[i]);
 
-        /* A job without progress is marked too, because its first round may have written files. */
-        if (holder == NULL)
+        if (holder == NULL || !export_may_have_files(state, holder))
             continue;
         struct job *job = jobs_find(&state->jobs, holder->id);
         properties_set(&job->targets[0].headers, EXPORT_UNERASED_TABLE, table->name);

@@ -43,8 +43,12 @@ int export_check_unexported(const struct state *state, const struct table *table
  * caller skips a table that will have "export" = "false" under its new name. */
 int export_check_rename(const struct state *state, db_id db, const char *from, const char *to,
                         struct tg_errmsg *msg);
-/* Called before a table is purged. If the table has an erasure deadline, marks each of its exports.
- * Such a job does not end until a task has found no files of the table, or the user stops it. */
+/* Whether the job's location may have rows of its table. That is possible without progress, because
+ * a first round writes before it reports, and an earlier job may have used the location. Only a job
+ * from a backup, which awaits a location of its own, has none. */
+bool export_may_have_files(const struct state *state, const struct job *job);
+/* Called before a table is purged. If the table has an erasure deadline, marks each export that may
+ * have files. Such a job does not end until a task has found none, or the user stops it. */
 void export_note_purge(struct state *state, const struct table *table);
 /* The last name of the purged table if export_note_purge has marked the job, or NULL. */
 const char *export_unerased_table(const struct job *job);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rounds and the consistent sets of a database export. */
 #include "coordinator/leader/job/database_export.h"
+#include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/state/read_point.h"
 #include "tests/unit/coordinator/leader/job/job_fixture.h"
 
@@ -446,6 +447,35 @@ static void test_a_purge_during_the_first_round_is_followed_by_a_search_for_file
     assert_non_null(properties_get(&call->order.target.headers, "unerased_table"));
 }
 
+static void test_a_job_without_progress_retries_its_withdrawal_for_an_hour(void **state)
+{
+    (void)state;
+    coordinator_scene_commit_visibly(&f.scene);
+    sql("CREATE EXPORT e ON t TO 'file:///lake/t'");
+    fail_table("t", TASK_RETRY);
+    sql("DROP TABLE t FORCE");
+    fail_table("t", TASK_FAILED);
+    fail_table("t", TASK_FAILED);
+    fake_clock_advance_ms(&f.scene.clock, 3600 * 1000);
+    assert_null(task_of("t"));
+    assert_int_equal(jobs()->count, 0);
+}
+
+static void test_an_export_from_a_backup_has_no_files_to_erase(void **state)
+{
+    (void)state;
+    coordinator_scene_commit_visibly(&f.scene);
+    sql("ALTER TABLE t SET ('erasure_seconds' = '100')");
+    sql(EXPORT ")");
+    finish(task_of(""));
+    assert_non_null(task_of("t"));
+    sql("PAUSE EXPORT e");
+    jobs()->list[0].outdated = true;
+    sql("DROP TABLE t FORCE");
+    assert_int_equal(jobs()->count, 2);
+    assert_null(export_unerased_table(&jobs()->list[1]));
+}
+
 /* Runs the statement that consists of `verb` and the export e of a purged database. */
 static void expect_of_purged(const char *verb, db_id db, const char *part)
 {
@@ -592,6 +622,8 @@ int main(void)
         TEST(test_names_are_sent_again_when_an_alias_joins_the_set),
         TEST(test_a_purged_table_keeps_its_job_until_its_files_are_deleted),
         TEST(test_a_purge_during_the_first_round_is_followed_by_a_search_for_files),
+        TEST(test_a_job_without_progress_retries_its_withdrawal_for_an_hour),
+        TEST(test_an_export_from_a_backup_has_no_files_to_erase),
         TEST(test_unerased_files_keep_the_failing_export_of_a_purged_database),
         TEST(test_only_its_export_reads_a_dropped_table),
         TEST(test_the_first_round_has_all_of_many_tables),
