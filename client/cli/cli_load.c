@@ -370,7 +370,8 @@ static void warn_of_unknown_headers(const struct string_list *headers)
     }
 }
 
-/* Hashes the flags that say which rows the files stand for. A repeated --label must have the same ones. */
+/* Hashes the flags that say which rows the files stand for. A repeated --label must have the same ones.
+ * The hash is part of a stored digest; see DIGEST_START in load_files.c before changing it. */
 static uint64_t hash_flags(const struct load_flags *f)
 {
     const struct survey_options *survey = &f->files.survey;

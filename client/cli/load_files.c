@@ -765,8 +765,9 @@ static int check_same_digest(struct file_load *job, bool *has_digest)
     return tg_fail(
         &d->msg, TG_REFUSED,
         "nothing was loaded: label %s has stored an input with other contents or flags in table "
-        "%s.%s, and those rows stay; if this input corrects them, remove them with "
-        "tidegate revert, and give a new --label; if it only repeats them, do not load it again",
+        "%s.%s, and those rows stay; if this input corrects them, remove or replace them, for "
+        "example with tidegate revert, and give a new --label; if it only repeats them, do not "
+        "load it again",
         d->label, d->db, d->table);
 }
 
@@ -814,8 +815,9 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
                d->label);
     else
         printf("Already used: label %s, so nothing was loaded. The inputs could not be compared, "
-               "because the label is from a backup or another client. If this input differs from "
-               "that load's, or its rows have been removed, give a new --label.\n",
+               "because the label is from a backup, another client, an earlier release or a load "
+               "with --raw. If this input differs from that load's, or its rows have been "
+               "removed, give a new --label.\n",
                d->label);
     fflush(stdout);
     if (options->checks.count > 0)

@@ -28,7 +28,7 @@ enum kind {
     ONE_OF,
     ONE_OF_OR_NULL,
     MODES,     /* a comma-separated list */
-    COLLATION, /* of one of CHARSETS, or the one in `choices` */
+    COLLATION, /* a collation of one of CHARSETS, or exactly the name in `choices` */
     ZONE,
     UNUSED /* tunes something that Tidegate lacks; takes any value, with a warning */
 };
@@ -66,7 +66,7 @@ static const struct variable {
     {"character_set_server", "utf8mb4", ONE_OF, CHARSETS},
     {"character_set_system", "utf8mb4", FIXED, NULL},
     {"collation_connection", "utf8mb4_bin", COLLATION, NULL},
-    {"collation_database", "utf8mb4_bin", COLLATION, "binary"},
+    {"collation_database", "utf8mb4_bin", COLLATION, "binary"}, /* as mariadb-import sets it */
     {"collation_server", "utf8mb4_bin", COLLATION, NULL},
     {"datadir", "", FIXED, NULL},
     {"default_storage_engine", "OLAP", UNUSED, NULL},

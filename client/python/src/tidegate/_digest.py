@@ -134,7 +134,8 @@ def _decoded(array: pa.Array) -> pa.Array:
     kind = array.type
     if isinstance(kind, pa.BaseExtensionType):
         return _decoded(array.storage)
-    if types.is_dictionary(kind) and not types.is_nested(kind.value_type):  # or no load accepts it
+    # A dictionary of nested values stays encoded, because no load accepts one.
+    if types.is_dictionary(kind) and not types.is_nested(kind.value_type):
         return _decoded(array.dictionary).take(array.indices)
     if types.is_map(kind):
         entry = pa.struct([("key", kind.key_type), ("value", kind.item_type)])

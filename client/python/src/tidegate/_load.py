@@ -187,6 +187,7 @@ def transaction_digest(loads: Sequence[Load]) -> str:
     """Returns the digest of a transaction's loads, of which only the order within a table counts.
 
     It omits the name of a single table, which the server recognizes even after a rename.
+    The result is stored, so a change needs another MARK in _digest.py.
     """
     ordered = sorted(loads, key=lambda load: load.name)
     has_names = len({load.name for load in loads}) > 1
@@ -207,9 +208,9 @@ def check_same_digest(label: str, earlier: str | None, loads: Sequence[Load]) ->
         raise RequestError(
             f"nothing was loaded into {tables}: label {label!r} has stored an earlier batch, and this "
             "one differs from it in its values, columns, order of rows, options or tables. The "
-            "earlier batch stays. If this one corrects it, remove its rows, as with tidegate revert, "
-            "and use another label. If it only repeats that batch, as in another order or with the "
-            "current time in a column, do not load it again"
+            "earlier batch stays. If this one corrects it, remove or replace its rows, for example "
+            "with tidegate revert, and use another label. If it only repeats that batch, as in "
+            "another order or with the current time in a column, do not load it again"
         )
 
 
