@@ -393,7 +393,8 @@ def test_files_of_an_interrupted_first_round_are_reported(cluster, missing):
     start_participant(c)
     wait_folder_named(c)
     assert in_lake(c) and causes(c) == {"t": "export e has the files of the purged table"}
-    assert ("may still be" in str(c.sql("SHOW EXPORT FOR d.e"))) == (missing != "nothing")
+    shown = str(c.sql("SHOW EXPORT FOR d.e"))
+    assert "its table was purged" in shown and ("may still be" in shown) == (missing != "nothing")
 
 
 @pytest.mark.long

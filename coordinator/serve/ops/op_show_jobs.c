@@ -27,6 +27,7 @@ struct row {
     version_t latest; /* this and the next: for an export */
     uint64_t lag_seconds;
     bool is_dropped;   /* the table */
+    bool is_purged;    /* likewise */
     bool shows_errors; /* they may quote rows */
 };
 
@@ -525,7 +526,9 @@ static void print_export(const struct row *row, struct result *out)
         result_uint(out, numbers[i]);
     print_object(out, row, export_properties);
     if (row->is_dropped && !job_has_ended(job)) /* another table may have its name */
-        result_text(out, "its table was dropped; the export waits for RECOVER");
+        result_text(out, row->is_purged
+                             ? "its table was purged; the export withdraws it, and then ends"
+                             : "its table was dropped; the export waits for RECOVER");
     else
         result_text(out, error_text(row, has_hard_failure(row) ? error.text : job->reason));
     result_text(out, error_text(row, error.text));
@@ -560,6 +563,7 @@ static struct row row_of(const struct op_call *call, const struct job *job)
                                          : job->targets[0].name,
         .latest = table != NULL ? table->visible : 0,
         .is_dropped = !table_is_live(table) && !job->lake.is_database,
+        .is_purged = catalog_stored_table(&state->catalog, job->targets[0].table) == NULL,
         .lag_seconds = job->kind == EXPORT_JOB
                            ? export_lag_seconds(state, job, clock_wall_us(call->context.clock))
                            : 0,
