@@ -26,10 +26,11 @@
 
 enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
 enum { EVOLVE_ATTEMPTS = 16 };       /* each one that fails has lost to another change */
-enum { DIGEST_TEXT_BYTES = 32 };
+enum { DIGEST_TEXT_BYTES = 32, DIGEST_DIGITS = 16 };
 
 /* Digests are stored in the timeline, so any change to their computation needs another word here. */
-#define DIGEST_START "[files "
+#define DIGEST_START        "[files "
+#define PYTHON_DIGEST_START "[data " /* see MARK in the Python package's _digest.py */
 
 struct file_load {
     const struct load_files_options *options;
@@ -465,7 +466,7 @@ static void print_digest(const struct file_load *job, char text[DIGEST_TEXT_BYTE
     snprintf(text, DIGEST_TEXT_BYTES, DIGEST_START "%016" PRIx64 "]", sum);
 }
 
-/* Adds the header `comment`, which ends with the digest for check_same_digest. The user's label does not
+/* Adds the header `comment`, which ends with the digest for check_same_input. The user's label does not
  * say what the input was, and the comment is the only text that the server keeps with a commit. */
 static void add_comment(const struct file_load *job, struct buf *headers)
 {
@@ -744,23 +745,39 @@ static int check_same_size(struct file_load *job)
                    earlier.bytes, bytes);
 }
 
-/* Fails if the load that has the user's label has recorded the digest of another input. Sets *has_digest
- * to whether that load has recorded one. */
-static int check_same_digest(struct file_load *job, bool *has_digest)
+/* Returns the digest that ends a comment, if that digest begins with `start`. Otherwise returns NULL. */
+static const char *find_digest(const char *comment, const char *start)
+{
+    const size_t len = strlen(comment), digest_len = strlen(start) + DIGEST_DIGITS + strlen("]");
+    const char *digest = comment + len - MIN(len, digest_len);
+
+    return strncmp(digest, start, strlen(start)) == 0 ? digest : NULL;
+}
+
+/* Fails if the load that has the user's label had another input, or is from the Python package, whose
+ * inputs cannot be compared with files. Sets *has_digest to whether that load has recorded one. */
+static int check_same_input(struct file_load *job, bool *has_digest)
 {
     struct destination *d = &job->destination;
     struct buf earlier = BUF_INIT;
     char digest[DIGEST_TEXT_BYTES];
-    const int err = destination_earlier_comment(d, &earlier);
+    int err = destination_earlier_comment(d, &earlier);
     const char *comment = buf_cstr(&earlier);
 
     TG_CHECK_MEMORY(comment != NULL);
     print_digest(job, digest);
-    const char *end = comment + earlier.len - MIN(earlier.len, strlen(digest));
-    *has_digest = strncmp(end, DIGEST_START, strlen(DIGEST_START)) == 0;
-    const bool differs = *has_digest && strcmp(end, digest) != 0;
+    const char *stored = find_digest(comment, DIGEST_START);
+    const bool is_from_python = find_digest(comment, PYTHON_DIGEST_START) != NULL;
+    const bool differs = stored != NULL && strcmp(stored, digest) != 0;
+    *has_digest = stored != NULL;
     buf_close(&earlier);
-    if (err != 0 || !differs)
+    if (err == 0 && is_from_python)
+        return tg_fail(&d->msg, TG_REFUSED,
+                       "nothing was loaded: the Python package has stored a batch in table %s.%s "
+                       "under label %s, and it cannot be compared with this input; give a new "
+                       "--label, unless the table already has these rows",
+                       d->db, d->table, d->label);
+    if (err != 0 || (err = check_same_size(job)) != 0 || !differs)
         return err;
     return tg_fail(
         &d->msg, TG_REFUSED,
@@ -804,8 +821,7 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
     if (err != TG_EXISTS || (err = destination_check_loaded(d, options->label == NULL)) != 0)
         return err;
     bool is_compared = false;
-    if (options->label != NULL &&
-        ((err = check_same_size(job)) != 0 || (err = check_same_digest(job, &is_compared)) != 0))
+    if (options->label != NULL && (err = check_same_input(job, &is_compared)) != 0)
         return err;
     if (options->label == NULL) /* only a derived label says what the input was */
         printf("Already loaded (label %s). To load it again, give a new --label.\n", d->label);

@@ -142,6 +142,21 @@ def test_label_of_a_corrected_batch(c, client, t, in_transaction, caplog):
     assert "could not be compared" in caplog.text
 
 
+def test_label_of_the_command_is_not_shared(c, client, t, tmp_path):
+    """The inputs have the same number of rows, so only the digests tell them apart."""
+    (path := tmp_path / "rows.csv").write_text("k,s\n1,x\n")
+    command = "tidegate", "load", "--url", c.address(), t, path
+    tide.run(*command, "--label=of-command")
+    with pytest.raises(tidegate.RequestError, match="the command tidegate load has stored files"):
+        client.load(t, frame(2), label="of-command")
+    with pytest.raises(tidegate.RequestError, match="the command tidegate load has stored files"):
+        with client.transaction("d", label="of-command") as txn:
+            txn.load(t, frame(2))
+    client.load(t, frame(3), label="of-python")
+    assert "the Python package has stored" in tide.run(*command, "--label=of-python", status=1)
+    assert keys(client, t) == [1, 3]
+
+
 def test_label_follows_a_renamed_table(c, client, t):
     client.load(t, frame(1), label="renamed")
     c.sql(f"ALTER TABLE {t} RENAME {t[2:]}_old")

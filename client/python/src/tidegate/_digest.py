@@ -24,7 +24,8 @@ from pyarrow import types
 from ._http import Transport, route
 from ._schema import TableName, pandas_metadata
 
-MARK = "data"
+MARK = "data"  # client/cli/load_files.c knows it too
+COMMAND_MARK = "files"  # of the digests that `tidegate load` writes
 DIGITS = 16  # hexadecimal; a digest is compared with only one other
 COMMENT_BYTES_MAX = 256  # that the server keeps
 STEP_ROWS = 1 << 16  # that are converted at a time
@@ -158,7 +159,10 @@ def with_digest(comment: object, digest: str) -> str:
 
 
 def stored_digest(http: Transport, name: TableName, version: int | None) -> str | None:
-    """Returns the digest in the comment of the commit that made a version, if it has one."""
+    """Returns the digest in the comment of the commit that made a version, if it has one.
+
+    For a commit of `tidegate load`, it returns COMMAND_MARK, which equals no digest.
+    """
     if not version:  # the label is from a backup
         return None
     cursor = None
@@ -166,7 +170,10 @@ def stored_digest(http: Transport, name: TableName, version: int | None) -> str 
         target = route(*name, "_timeline", version=version, limit=1, cursor=cursor)
         page = http.retry(f"read the timeline of {name}").run(partial(http.call, "GET", target))
         if page["instants"]:
-            match = re.search(rf"\[{MARK} (\w+)\]$", page["instants"][0].get("comment", ""))
+            comment = page["instants"][0].get("comment", "")
+            if re.search(rf"\[{COMMAND_MARK} [0-9a-f]{{{DIGITS}}}\]$", comment):
+                return COMMAND_MARK
+            match = re.search(rf"\[{MARK} (\w+)\]$", comment)
             return match[1] if match else None
         if (cursor := page.get("next_cursor")) is None:
             return None

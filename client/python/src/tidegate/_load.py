@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypeAlias
 
-from ._digest import digest_of, stored_digest, with_digest
+from ._digest import COMMAND_MARK, digest_of, stored_digest, with_digest
 from ._http import Transient, Transport, as_text, expect, log, route
 from ._input import Input, InputFailure
 from ._progress import Progress
@@ -196,6 +196,7 @@ def transaction_digest(loads: Sequence[Load]) -> str:
 
 def check_same_digest(label: str, earlier: str | None, loads: Sequence[Load]) -> None:
     """Raises RequestError if the label has committed with another digest than that of the loads."""
+    tables = ", ".join(sorted({str(load.name) for load in loads}))
     if earlier is None:
         log.warning(
             "label %r has committed, so nothing more was loaded; the values could not be compared, "
@@ -203,8 +204,13 @@ def check_same_digest(label: str, earlier: str | None, loads: Sequence[Load]) ->
             "use another label",
             label,
         )
+    elif earlier == COMMAND_MARK:
+        raise RequestError(
+            f"nothing was loaded into {tables}: the command tidegate load has stored files under "
+            f"label {label!r}, and they cannot be compared with this batch. Use another label, "
+            "unless the table already has these rows"
+        )
     elif earlier != transaction_digest(loads):
-        tables = ", ".join(sorted({str(load.name) for load in loads}))
         raise RequestError(
             f"nothing was loaded into {tables}: label {label!r} has stored an earlier batch, and this "
             "one differs from it in its values, columns, order of rows, options or tables. The "
