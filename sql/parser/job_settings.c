@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
@@ -404,13 +405,13 @@ static int set_floors(struct job *job, const char *partitions, const char *seque
                          msg) != 0)
             return TG_INVALID;
         struct job_cursor *cursor = job_find_cursor(job, (int32_t)partition);
-        if (sequence != 0 && cursor->offset <= 0)
+        if (sequence != 0 && cursor->offset < 0)
             return tg_fail(msg, TG_INVALID,
-                           "partition %d has a value in kafka_sequences, so give it an offset "
-                           "above 0 in kafka_offsets",
+                           "partition %d has a value in kafka_sequences, so give its offset "
+                           "in kafka_offsets as a number",
                            cursor->partition);
         if (sequence != 0)
-            cursor->floor = (struct job_floor){cursor->offset - 1, (int64_t)sequence};
+            cursor->floor = (struct job_floor){MAX(cursor->offset - 1, 0), (int64_t)sequence};
     }
     if (partitions != NULL || sequences != NULL)
         return tg_fail(msg, TG_INVALID,

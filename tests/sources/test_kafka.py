@@ -13,6 +13,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition, admin
 
 import kafka_broker
 import tide
+from change_stream import ChangeStream, create_table
 from routine_load import Job, messages, start
 
 PASSWORD = "correct-horse-battery"
@@ -220,6 +221,39 @@ def test_compaction_does_not_pause_a_job_with_a_backlog(cluster, kafka):
     job.wait_keys([0, 1, 2, *range(4, 12)])
 
 
+@pytest.mark.parametrize("offset", ["OFFSET_BEGINNING", 1])
+def test_later_offset_wins_after_compacted_messages(cluster, kafka, offset):
+    """The row of an earlier job has the timestamp of a message that compaction has removed."""
+    c, name = cluster(1, 1), f"replaced_{offset}".lower()
+    topic, stream = Compacted(kafka, name), ChangeStream(1)
+
+    def write(k, v, step_ms):
+        stream.time_ms += step_ms
+        stream.write(k, v)
+        _, key, value, time_ms = stream.records[-1]
+        topic.producer.produce(name, value, key, timestamp=time_ms)
+        assert topic.producer.flush(tide.DEADLINE_S) == 0
+
+    c.sql("CREATE DATABASE d")
+    create_table(c, name)
+    write(1, "first", 0)
+    job = Job(c, kafka.address, name, envelope="debezium")
+    stream.check(job)
+    job.control("STOP")
+    write(1, "second", -60_000)
+    write(2, "in a new segment", 120_000)
+    topic.wait_removed(0)
+
+    source = {"kafka_partitions": 0, "kafka_offsets": offset}
+    job = Job(c, kafka.address, name, source=source, envelope="debezium")
+    job.wait("it pauses or ends", lambda r: r["State"] == "PAUSED" or r["Progress"].get("0") == "2")
+    if job.show()["State"] == "PAUSED":
+        job.wait_paused("partition 0 is compacted")
+        [[highest]] = c.sql(f"SELECT max(kafka_time) FROM d.{name}")["data"]
+        job.resume_with({"kafka_partitions": 0, "kafka_offsets": 1, "kafka_sequences": highest})
+    stream.check(job)
+
+
 def test_recreated_topic_with_a_compacted_gap_at_the_last_message(cluster, kafka):
     Compacted(kafka, "regrown").put("ab", 100)
     job = start(cluster(), kafka.address, "regrown")
@@ -398,6 +432,29 @@ def test_tls_and_authorization(cluster, kafka):
     }
     job = start(c, kafka.mutual, filled(kafka, "granted_tls", [1]), source=tls(kafka) | identity)
     assert "PRIVATE KEY" not in str(job.wait_keys([1]))
+
+
+@pytest.mark.parametrize("remedy", ["privilege", "sequences"])
+def test_job_that_may_not_ask_for_the_cleanup_policy(cluster, kafka, remedy):
+    c, name, stream = cluster(1, 1), f"granted_{remedy}", ChangeStream(1)
+    c.sql("CREATE DATABASE d")
+    create_table(c, name)
+    c.sql(f"INSERT INTO d.{name} VALUES (1, 'copied', 0, 0)")
+    stream.write(1, "first")
+    kafka.create_topic(name)
+    kafka.produce(name, [stream.records[0][2]])
+    job = Job(c, kafka.sasl, name, source=sasl(kafka), envelope="debezium")
+    job.wait_paused("allow DescribeConfigs on the topic, or set kafka_sequences")
+    if remedy == "privilege":
+        operation = admin.AclOperation.DESCRIBE_CONFIGS
+        grant = admin.AclBinding("topic", name, "literal", "User:*", "*", operation, "allow")
+        results(kafka.admin.create_acls([grant]))
+        asked = admin.AclBindingFilter("topic", name, "literal", None, None, operation, "allow")
+        tide.wait_until("the broker has the ACL", lambda: kafka.admin.describe_acls(asked).result())
+        job.control("RESUME")
+    else:
+        job.resume_with({"kafka_partitions": 0, "kafka_offsets": 0, "kafka_sequences": 1})
+    stream.check(job)
 
 
 def test_broker_outage_and_full_restart(cluster, kafka):

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/check.h"
 
@@ -280,7 +281,12 @@ int kafka_probe_highest_time(struct kafka_client *client, const struct task *tas
     return err;
 }
 
-static int check_floors_once(struct probe *p, const struct task *task, struct tg_errmsg *msg)
+/* ---- Messages that Kafka no longer has ---- */
+
+#define GIVE_FLOORS "set kafka_sequences with ALTER ROUTINE LOAD; see docs/guide/debezium.md"
+
+/* Fails if a partition without a floor no longer begins at offset 0. */
+static int refuse_deletion(struct probe *p, const struct task *task, struct tg_errmsg *msg)
 {
     const struct msg_task *order = &task->order;
     const char *topic = rd_kafka_topic_name(p->client->topic);
@@ -296,10 +302,95 @@ static int check_floors_once(struct probe *p, const struct task *task, struct tg
         if (starts->elems[i].offset > 0)
             err = tg_fail(msg, TG_CONFLICT,
                           "partition %d has no messages before offset %" PRId64
-                          ", so the table's rows may have higher sequence values than new events; "
-                          "set kafka_sequences with ALTER ROUTINE LOAD; see docs/guide/debezium.md",
+                          ", so the table's rows may have higher sequence values than new "
+                          "events; " GIVE_FLOORS,
                           starts->elems[i].partition, starts->elems[i].offset);
     rd_kafka_topic_partition_list_destroy(starts);
+    return err;
+}
+
+/* Asks for the settings of the topic. Returns the result, which the caller destroys. */
+static rd_kafka_event_t *describe_topic(const struct probe *p)
+{
+    rd_kafka_t *handle = p->client->handle;
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(handle);
+    rd_kafka_AdminOptions_t *options =
+        rd_kafka_AdminOptions_new(handle, RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS);
+    rd_kafka_ConfigResource_t *topic =
+        rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, rd_kafka_topic_name(p->client->topic));
+
+    (void)rd_kafka_AdminOptions_set_request_timeout(options, p->request_ms, NULL, 0);
+    rd_kafka_DescribeConfigs(handle, &topic, 1, options, queue);
+    rd_kafka_event_t *result = rd_kafka_queue_poll(queue, -1); /* a timeout is a result too */
+    rd_kafka_ConfigResource_destroy(topic);
+    rd_kafka_AdminOptions_destroy(options);
+    rd_kafka_queue_destroy(queue);
+    return result;
+}
+
+/* Sets *policy to the cleanup.policy in a result of describe_topic(), which owns the text. Returns the error of
+ * the request or of the topic. */
+static rd_kafka_resp_err_t find_cleanup_policy(rd_kafka_event_t *result, const char **policy)
+{
+    size_t count = 0;
+
+    if (rd_kafka_event_error(result) != 0)
+        return rd_kafka_event_error(result);
+    const rd_kafka_ConfigResource_t **topics = rd_kafka_DescribeConfigs_result_resources(
+        rd_kafka_event_DescribeConfigs_result(result), &count);
+    if (count != 1)
+        return RD_KAFKA_RESP_ERR__PARTIAL;
+    if (rd_kafka_ConfigResource_error(topics[0]) != 0)
+        return rd_kafka_ConfigResource_error(topics[0]);
+    const rd_kafka_ConfigEntry_t **settings = rd_kafka_ConfigResource_configs(topics[0], &count);
+    *policy = NULL;
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(rd_kafka_ConfigEntry_name(settings[i]), "cleanup.policy") == 0)
+            *policy = rd_kafka_ConfigEntry_value(settings[i]);
+    return *policy != NULL ? 0 : RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE;
+}
+
+/* Whether another request for the topic's settings may succeed. */
+static bool is_temporary(rd_kafka_resp_err_t error)
+{
+    return error == RD_KAFKA_RESP_ERR__TIMED_OUT || error == RD_KAFKA_RESP_ERR__TIMED_OUT_QUEUE ||
+           error == RD_KAFKA_RESP_ERR__TRANSPORT || error == RD_KAFKA_RESP_ERR_REQUEST_TIMED_OUT ||
+           error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART;
+}
+
+/* Fails unless the topic is known not to be compacted, naming `partition` as one without a floor. The offsets
+ * do not show compaction, because transactions leave the same gaps. */
+static int refuse_compaction(struct probe *p, int32_t partition, struct tg_errmsg *msg)
+{
+    rd_kafka_event_t *result = describe_topic(p);
+    const char *policy = "";
+    const rd_kafka_resp_err_t error = find_cleanup_policy(result, &policy);
+    const bool is_compacted = error == 0 && strstr(policy, "compact") != NULL;
+
+    rd_kafka_event_destroy(result);
+    if (is_temporary(error))
+        return fail_request(p, error, msg);
+    if (error == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED)
+        return tg_fail(msg, TG_CONFLICT,
+                       "the table has rows, and the job may not ask whether partition %d is "
+                       "compacted; allow DescribeConfigs on the topic, or " GIVE_FLOORS,
+                       partition);
+    if (error != 0 || is_compacted)
+        return tg_fail(msg, TG_CONFLICT,
+                       "partition %d %s, so the table's rows may have higher sequence values than "
+                       "new events; " GIVE_FLOORS,
+                       partition, is_compacted ? "is compacted" : "has an unknown cleanup.policy");
+    return 0;
+}
+
+static int check_floors_once(struct probe *p, const struct task *task, struct tg_errmsg *msg)
+{
+    const struct msg_task *order = &task->order;
+    const int err = refuse_deletion(p, task, msg);
+
+    for (uint32_t i = 0; err == 0 && i < order->cursor_count; i++)
+        if (order->cursors[i].floor.sequence == 0)
+            return refuse_compaction(p, order->cursors[i].partition, msg);
     return err;
 }
 

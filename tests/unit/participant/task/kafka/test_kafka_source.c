@@ -287,11 +287,11 @@ static void test_earlier_rows_need_the_timestamps_of_deleted_messages(void **sta
 {
     (void)state;
     task.order.fills_sequence = task.order.has_earlier_rows = true;
-    run(TASK_LOAD, at(1), NULL);
+    run(TASK_LOAD, at(1), "has an unknown cleanup.policy"); /* the mock has no DescribeConfigs */
     struct job_cursor cursor = at(overfill("t"));
 
     produce("t", 500);
-    run(TASK_LOAD, cursor, "set kafka_sequences");
+    run(TASK_LOAD, cursor, "partition 0 has no messages before offset");
     task.order.has_earlier_rows = false;
     run(TASK_LOAD, cursor, NULL);
     task.order.has_earlier_rows = true;
