@@ -18,6 +18,7 @@ COPY_PAYLOAD = 2
 BROKER_ID = 1
 LIST_OFFSETS = 2
 METADATA = 3
+DESCRIBE_CONFIGS = 32
 LATEST, EARLIEST = -1, -2  # in place of a time in ListOffsets
 UNKNOWN_TOPIC = 3
 V_END, V_TOPIC, V_PARTITION, V_VALUE, V_KEY, V_FLAGS, V_TIMESTAMP = 0, 1, 3, 4, 5, 7, 8
@@ -99,28 +100,26 @@ def framed(data):
     return struct.pack(">i", len(data)) + data
 
 
-class OmittingProxy(socketserver.ThreadingTCPServer):
-    """Stands for a broker whose topics have two partitions. If a client asks for the offsets of both
-    at the time `omitted`, the response lacks partition 1."""
+class Proxy(socketserver.ThreadingTCPServer):
+    """Stands for a broker. A subclass changes the requests or the responses."""
 
     daemon_threads = True
 
-    def __init__(self, broker, omitted):
+    def __init__(self, broker):
         super().__init__(("127.0.0.1", 0), None)
         self.broker_port = int(broker.address.split(":")[1])
         self.address = f"127.0.0.1:{self.server_address[1]}"
-        self.omitted = omitted
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def close(self):
         self.shutdown()
         self.server_close()
 
-    def omit_partition(self, request):
-        if (time := self.omitted) is None:
-            return request
-        both = struct.pack(">iiqiq", 2, 0, time, 1, time)
-        return request.replace(both, struct.pack(">iiq", 1, 0, time))
+    def change_request(self, api, request):
+        return request
+
+    def change_response(self, api, response):
+        return response
 
     def advertise_proxy(self, response):
         ports = (self.broker_port, self.server_address[1])
@@ -135,11 +134,24 @@ class OmittingProxy(socketserver.ThreadingTCPServer):
         ):
             while request := read_frame(requests):
                 api = int.from_bytes(request[:2], "big")
-                if api == LIST_OFFSETS:
-                    request = self.omit_partition(request)
-                broker.sendall(framed(request))
+                broker.sendall(framed(self.change_request(api, request)))
                 if not (response := read_frame(responses)):
                     return
                 if api == METADATA:
                     response = self.advertise_proxy(response)
-                client.sendall(framed(response))
+                client.sendall(framed(self.change_response(api, response)))
+
+
+class OmittingProxy(Proxy):
+    """Stands for a broker whose topics have two partitions. If a client asks for the offsets of both
+    at the time `omitted`, the response lacks partition 1."""
+
+    def __init__(self, broker, omitted):
+        self.omitted = omitted
+        super().__init__(broker)
+
+    def change_request(self, api, request):
+        if api != LIST_OFFSETS or (time := self.omitted) is None:
+            return request
+        both = struct.pack(">iiqiq", 2, 0, time, 1, time)
+        return request.replace(both, struct.pack(">iiq", 1, 0, time))
