@@ -45,6 +45,13 @@ struct job_floor job_floor_after(const struct job_cursor *old)
     return has_reached_floor ? (struct job_floor){old->offset, old->sequence} : old->floor;
 }
 
+int64_t job_sequence_before(const struct job_cursor *cursor)
+{
+    if (cursor->sequence != 0)
+        return cursor->sequence;
+    return cursor->offset >= cursor->floor.offset ? cursor->floor.sequence : 0;
+}
+
 uint32_t job_partition_limit(const struct job *job)
 {
     return job->partition_limit != 0 || job->fixed_partitions ? job->partition_limit

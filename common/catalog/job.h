@@ -272,6 +272,8 @@ static inline struct job_range job_range_at(const struct job_cursor *cursor)
 
 /* The floor for a cursor that replaces `old` at another offset. */
 struct job_floor job_floor_after(const struct job_cursor *old);
+/* The sequence value of the message before the cursor, or 0 if the job does not know it. */
+int64_t job_sequence_before(const struct job_cursor *cursor);
 /* How many partitions the topic of a job with an envelope may have, unless its table has a sequence column.
  * That is 1 for a job of feature level 4, and for an older job as many as it has found. 0 if unknown. */
 uint32_t job_partition_limit(const struct job *job);

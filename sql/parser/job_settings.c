@@ -391,7 +391,8 @@ static int set_cursors(struct job *job, const char *partitions, const char *offs
     return 0;
 }
 
-/* Takes the sequence value of the message before each offset, as a backup has them. The cursors must be set. */
+/* Sets each cursor's floor from kafka_sequences. The floor begins at the message before the offset, as in a
+ * backup, or at offset 0. The cursors must be set. */
 static int set_floors(struct job *job, const char *partitions, const char *sequences,
                       struct tg_errmsg *msg)
 {

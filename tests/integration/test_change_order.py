@@ -100,6 +100,8 @@ def test_later_offset_wins_within_a_partition(c, broker):
     create_table(c, "falling")
     c.sql("INSERT INTO d.falling VALUES (1, 'by hand', 0, NULL)")
     job = Job(c, broker.address, "falling", max_batch_rows=1, **ENVELOPE)
+    job.wait_paused("cannot read cleanup.policy")  # the mock has no DescribeConfigs
+    job.resume_with(job.positions())
     stream.check(job)
     job.control("PAUSE")
     stream.rows[4] = [4, "moved", stream.rows.pop(2)[2]]
@@ -109,6 +111,11 @@ def test_later_offset_wins_within_a_partition(c, broker):
     stream.check(job)
     assert select(c, "SELECT DISTINCT kafka_time FROM d.falling") == [[stream.records[0][3]]]
     job.control("STOP")
+    assert job.positions() == {
+        "kafka_partitions": "0",
+        "kafka_offsets": str(len(stream.records)),
+        "kafka_sequences": str(stream.records[0][3]),
+    }
 
 
 @pytest.mark.long

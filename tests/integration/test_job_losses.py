@@ -10,6 +10,7 @@ import tide
 from routine_load import (
     Job,
     apply_snapshot_remedy,
+    pairs,
     reports,
     start,
     wait_reports,
@@ -21,6 +22,8 @@ PROPERTIES = (
 )
 SEQUENCE_COLUMN = ", `when` BIGINT" + PROPERTIES % ("sequence_col", "when")
 HIDDEN_SEQUENCE = PROPERTIES % ("sequence_type", "BIGINT")
+# A job for a table with rows needs these properties, because the mock cannot rule out compaction.
+FROM_START = {"kafka_partitions": 0, "kafka_offsets": 0, "kafka_sequences": 1}
 
 
 def gauge(c, name):
@@ -115,7 +118,7 @@ def test_path_that_stops_matching(cluster, broker):
 class Source:
     """Sends the events of a table (k INT PRIMARY KEY) as Debezium does."""
 
-    def __init__(self, c, broker, partitions, definition=")"):
+    def __init__(self, c, broker, partitions, definition=")", source=None):
         self.broker, self.partitions, self.sent = broker, partitions, 0
         broker.create_topic("t", partitions)
         c.sql("CREATE DATABASE d")
@@ -124,6 +127,7 @@ class Source:
             c,
             broker.address,
             "t",
+            source=source,
             envelope="debezium",
             max_batch_rows=2,
             desired_concurrent_number=partitions,
@@ -176,7 +180,7 @@ def test_new_snapshot_and_its_remedy(cluster, broker, partitions, definition):
 
 def test_first_snapshot_of_a_table_with_copied_rows(cluster, broker):
     c = cluster()
-    source = Source(c, broker, 1, SEQUENCE_COLUMN)
+    source = Source(c, broker, 1, SEQUENCE_COLUMN, FROM_START)
     c.sql("INSERT INTO d.t VALUES (1, 0, 0), (7, 0, 0)")
     assert source.send("r", [1, 2], lsn=100)
     apply_snapshot_remedy(source.job)
@@ -192,7 +196,8 @@ def test_no_statement_removes_the_rows_of_another_job(cluster, broker):
     broker.produce("shard", ['{"op": "c", "after": {"k": 100}}'])
     c.sql(
         "CREATE ROUTINE LOAD d.shard ON t PROPERTIES ('envelope' = 'debezium') "
-        f"FROM KAFKA ('kafka_broker_list' = '{broker.address}', 'kafka_topic' = 'shard')"
+        f"FROM KAFKA ('kafka_broker_list' = '{broker.address}', 'kafka_topic' = 'shard', "
+        f"{pairs(FROM_START)})"
     )
     assert source.send("r", [1], lsn=200)
     remedy = tide.wait_until("the status reports it", lambda: reports(c).get("new_snapshot"))

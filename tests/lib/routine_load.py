@@ -75,6 +75,14 @@ class Job:
         assert reason in row["ReasonOfStateChanged"], row["ReasonOfStateChanged"]
         return row
 
+    def positions(self):
+        """The properties with which a job for Debezium continues from where this one is."""
+        shown = json.loads(self.show()["DataSourceProperties"])
+        return {
+            f"kafka_{name}": shown[f"currentKafka{name.title()}"]
+            for name in ("partitions", "offsets", "sequences")
+        }
+
     def control(self, verb):
         self.c.sql(f"{verb} ROUTINE LOAD FOR d.{self.name}")
 

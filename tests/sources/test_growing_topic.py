@@ -114,7 +114,7 @@ def test_later_offset_wins_after_deleted_messages(cluster, kafka):
     job = Job(c, kafka.address, "deleted", **ENVELOPE)
     job.wait("it pauses or ends", lambda r: r["State"] == "PAUSED" or r["Progress"].get("0") == "2")
     if job.show()["State"] == "PAUSED":
-        [[highest]] = c.sql("SELECT max(kafka_time) FROM d.deleted")["data"]
+        highest = topic.records[0][3]
         job.resume_with({"kafka_partitions": 0, "kafka_offsets": 1, "kafka_sequences": highest})
     topic.check(job)
 

@@ -4,6 +4,7 @@
 import concurrent.futures
 import contextlib
 import itertools
+import os
 import re
 import threading
 import time
@@ -12,6 +13,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition, admin
 
 import kafka_broker
+import kafka_mock
 import tide
 from change_stream import ChangeStream, create_table
 from routine_load import Job, messages, start
@@ -221,36 +223,37 @@ def test_compaction_does_not_pause_a_job_with_a_backlog(cluster, kafka):
     job.wait_keys([0, 1, 2, *range(4, 12)])
 
 
-@pytest.mark.parametrize("offset", ["OFFSET_BEGINNING", 1])
+@pytest.mark.parametrize("offset", ["OFFSET_BEGINNING", 3])
 def test_later_offset_wins_after_compacted_messages(cluster, kafka, offset):
-    """The row of an earlier job has the timestamp of a message that compaction has removed."""
+    """A row and a deleted row have the timestamps of messages that compaction has removed."""
     c, name = cluster(1, 1), f"replaced_{offset}".lower()
     topic, stream = Compacted(kafka, name), ChangeStream(1)
 
-    def write(k, v, step_ms):
+    def send(step_ms, change, *args):
         stream.time_ms += step_ms
-        stream.write(k, v)
+        change(*args)
         _, key, value, time_ms = stream.records[-1]
         topic.producer.produce(name, value, key, timestamp=time_ms)
         assert topic.producer.flush(tide.DEADLINE_S) == 0
 
     c.sql("CREATE DATABASE d")
     create_table(c, name)
-    write(1, "first", 0)
-    job = Job(c, kafka.address, name, envelope="debezium")
-    stream.check(job)
-    job.control("STOP")
-    write(1, "second", -60_000)
-    write(2, "in a new segment", 120_000)
-    topic.wait_removed(0)
+    send(0, stream.write, 1, "first")
+    send(0, stream.write, 2, "first")
+    send(10_000, lambda: stream.delete(2, has_event=False))
+    earlier = Job(c, kafka.address, name, envelope="debezium")
+    stream.check(earlier)
+    earlier.control("STOP")
+    positions = earlier.positions()
+    send(-60_000, stream.write, 1, "second")
+    send(0, stream.write, 2, "inserted again")
+    send(120_000, stream.write, 3, "in a new segment")
+    topic.wait_removed(0, 1, 2)
 
     source = {"kafka_partitions": 0, "kafka_offsets": offset}
     job = Job(c, kafka.address, name, source=source, envelope="debezium")
-    job.wait("it pauses or ends", lambda r: r["State"] == "PAUSED" or r["Progress"].get("0") == "2")
-    if job.show()["State"] == "PAUSED":
-        job.wait_paused("partition 0 is compacted")
-        [[highest]] = c.sql(f"SELECT max(kafka_time) FROM d.{name}")["data"]
-        job.resume_with({"kafka_partitions": 0, "kafka_offsets": 1, "kafka_sequences": highest})
+    job.wait_paused("the topic is compacted")
+    job.resume_with(positions)
     stream.check(job)
 
 
@@ -434,17 +437,24 @@ def test_tls_and_authorization(cluster, kafka):
     assert "PRIVATE KEY" not in str(job.wait_keys([1]))
 
 
-@pytest.mark.parametrize("remedy", ["privilege", "sequences"])
-def test_job_that_may_not_ask_for_the_cleanup_policy(cluster, kafka, remedy):
-    c, name, stream = cluster(1, 1), f"granted_{remedy}", ChangeStream(1)
+def copy_first_row(c, kafka, name):
+    """Creates a table with a row, and a topic with a change of that row. Returns the change stream."""
+    stream = ChangeStream(1)
     c.sql("CREATE DATABASE d")
     create_table(c, name)
     c.sql(f"INSERT INTO d.{name} VALUES (1, 'copied', 0, 0)")
     stream.write(1, "first")
     kafka.create_topic(name)
     kafka.produce(name, [stream.records[0][2]])
+    return stream
+
+
+@pytest.mark.parametrize("remedy", ["privilege", "sequences"])
+def test_job_that_cannot_read_the_cleanup_policy(cluster, kafka, remedy):
+    c, name = cluster(1, 1), f"granted_{remedy}"
+    stream = copy_first_row(c, kafka, name)
     job = Job(c, kafka.sasl, name, source=sasl(kafka), envelope="debezium")
-    job.wait_paused("allow DescribeConfigs on the topic, or set kafka_sequences")
+    job.wait_paused("allow DescribeConfigs on the topic")
     if remedy == "privilege":
         operation = admin.AclOperation.DESCRIBE_CONFIGS
         grant = admin.AclBinding("topic", name, "literal", "User:*", "*", operation, "allow")
@@ -453,7 +463,40 @@ def test_job_that_may_not_ask_for_the_cleanup_policy(cluster, kafka, remedy):
         tide.wait_until("the broker has the ACL", lambda: kafka.admin.describe_acls(asked).result())
         job.control("RESUME")
     else:
-        job.resume_with({"kafka_partitions": 0, "kafka_offsets": 0, "kafka_sequences": 1})
+        job.resume_with(job.positions())
+    stream.check(job)
+
+
+class NullNameProxy(kafka_mock.Proxy):
+    """Replaces a name in the broker's responses with null."""
+
+    def __init__(self, broker, name):
+        self.name = name.encode()
+        super().__init__(broker)
+
+    def change_response(self, api, response):
+        if api == kafka_mock.METADATA:  # whose strings have the compact encoding
+            return response.replace(bytes([len(self.name) + 1]) + self.name, b"\0")
+        if api == kafka_mock.DESCRIBE_CONFIGS:
+            return response.replace(len(self.name).to_bytes(2, "big") + self.name, b"\xff\xff")
+        return response
+
+
+@pytest.mark.skipif(
+    not os.path.exists(f"{tide.DEPS}/lib/librdkafka.a"),
+    reason="only the pinned librdkafka has the correction",
+)
+@pytest.mark.parametrize(
+    "topic, name",
+    [("null_host", "127.0.0.1"), ("null_topic", "null_topic"), ("null_setting", "retention.ms")],
+)
+def test_null_name_from_a_broker_crashes_no_participant(cluster, kafka, topic, name):
+    c = cluster(1, 1)
+    stream = copy_first_row(c, kafka, topic)
+    with contextlib.closing(NullNameProxy(kafka, name)) as proxy:
+        job = Job(c, proxy.address, topic, envelope="debezium")
+        job.wait_paused("Bad message format")
+    job.resume_with({"kafka_broker_list": kafka.address})
     stream.check(job)
 
 

@@ -282,15 +282,6 @@ static void print_labels_in(const struct txn_list *list, db_id db, enum txn_stat
             json_writer_str(out, txn->label);
 }
 
-/* The sequence value of the message before the cursor, or 0 if the job does not know it. */
-static int64_t sequence_before(const struct job_cursor *cursor)
-{
-    if (cursor->sequence != 0)
-        return cursor->sequence;
-    return cursor->offset > 0 && cursor->offset >= cursor->floor.offset ? cursor->floor.sequence
-                                                                        : 0;
-}
-
 static void print_routine_load(const struct job *job, struct json_writer *out)
 {
     struct buf partitions = BUF_INIT, offsets = BUF_INIT, sequences = BUF_INIT;
@@ -299,8 +290,9 @@ static void print_routine_load(const struct job *job, struct json_writer *out)
     for (uint32_t i = 0; i < job->cursor_count; i++) {
         buf_printf(&partitions, "%s%d", i > 0 ? "," : "", job->cursors[i].partition);
         buf_printf(&offsets, "%s%" PRId64, i > 0 ? "," : "", job->cursors[i].offset);
-        buf_printf(&sequences, "%s%" PRId64, i > 0 ? "," : "", sequence_before(&job->cursors[i]));
-        has_sequences |= sequence_before(&job->cursors[i]) != 0;
+        buf_printf(&sequences, "%s%" PRId64, i > 0 ? "," : "",
+                   job_sequence_before(&job->cursors[i]));
+        has_sequences |= job_sequence_before(&job->cursors[i]) != 0;
     }
     json_writer_object(out);
     json_member_str(out, "name", job->name);

@@ -202,6 +202,34 @@ static void job_properties(const struct row *row, struct json_writer *out)
         json_member_str(out, headers->list[i].name, headers->list[i].value);
 }
 
+/* Whether the job loads change events. A job that has ended keeps its cursors, but not its envelope. */
+static bool may_have_sequences(const struct job *job)
+{
+    for (uint32_t i = 0; i < job->cursor_count; i++)
+        if (job_sequence_before(&job->cursors[i]) != 0)
+            return true;
+    return job_has_envelope(job);
+}
+
+/* Prints the kafka_offsets and kafka_sequences with which a new job continues this one. The table cannot give
+ * those sequence values, because a query does not see its deleted rows. An unknown value is printed as 1,
+ * since kafka_sequences ignores 0. */
+static void print_positions(const struct job *job, struct json_writer *out)
+{
+    struct buf offsets = BUF_INIT, sequences = BUF_INIT;
+
+    for (uint32_t i = 0; i < job->cursor_count; i++) {
+        const char *comma = i > 0 ? "," : "";
+
+        buf_printf(&offsets, "%s%" PRId64, comma, job->cursors[i].offset);
+        buf_printf(&sequences, "%s%" PRId64, comma, MAX(job_sequence_before(&job->cursors[i]), 1));
+    }
+    print_property(out, "currentKafkaOffsets", buf_cstr(&offsets));
+    print_property(out, "currentKafkaSequences", buf_cstr(&sequences));
+    buf_close(&offsets);
+    buf_close(&sequences);
+}
+
 static void source_properties(const struct row *row, struct json_writer *out)
 {
     char partitions[JOB_CURSORS_MAX * 12] = "";
@@ -212,6 +240,8 @@ static void source_properties(const struct row *row, struct json_writer *out)
                                row->job->cursors[i].partition);
     print_property(out, "topic", properties_get(&row->job->source, "kafka_topic"));
     json_member_str(out, "currentKafkaPartitions", partitions);
+    if (may_have_sequences(row->job))
+        print_positions(row->job, out);
     print_property(out, "brokerList", properties_get(&row->job->source, "kafka_broker_list"));
     if (properties_get(&row->job->source, REGISTRY_URL) != NULL) /* it is stored without a login */
         print_property(out, "schemaRegistryUrl", properties_get(&row->job->source, REGISTRY_URL));

@@ -491,13 +491,13 @@ static int include_earlier_messages(struct batch *b, const struct partition_stat
     *sequence = search.highest_ms;
     if (err != 0 || !has_hidden_messages || p->floor.sequence != 0)
         return err;
-    return tg_fail(msg, TG_CONFLICT,
-                   "the highest timestamp before offset %" PRId64
-                   " of partition %d is unknown, because "
-                   "offset %" PRId64 " is over an hour ahead; with ALTER ROUTINE LOAD, give the "
-                   "partition and offset again, and set kafka_sequences to the table's highest "
-                   "sequence value, or to 1 for an empty table; then resume",
-                   p->range->to, message->partition, search.end);
+    return tg_fail(
+        msg, TG_CONFLICT,
+        "the highest timestamp before offset %" PRId64 " of partition %d is unknown, because "
+        "offset %" PRId64 " is over an hour ahead; with ALTER ROUTINE LOAD, give the "
+        "partition and offset again, and set kafka_sequences to the currentKafkaSequences "
+        "of the table's earlier job, or to 1 if there was none; then resume",
+        p->range->to, message->partition, search.end);
 }
 
 /* Takes a message and gives it its sequence value; see job_cursor. A time in the future would stay with all

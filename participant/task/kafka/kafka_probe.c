@@ -20,6 +20,7 @@ struct probe {
     struct kafka_client *client;
     struct job_batch *batch; /* gets the ranges; NULL to check only the number of partitions */
     int request_ms;
+    int32_t leader; /* the broker of one partition, or -1; set by count_partitions() */
     /* Only in a search by time: look_up_once() finds `offset` from the other two. */
     int32_t partition;
     int64_t time_ms, offset;
@@ -45,6 +46,9 @@ static int count_partitions(struct probe *p, int *count, struct tg_errmsg *msg)
         return fail_request(p, error, msg);
     error = metadata->topic_cnt == 1 ? metadata->topics[0].err : RD_KAFKA_RESP_ERR__PARTIAL;
     *count = error == 0 ? metadata->topics[0].partition_cnt : 0;
+    p->leader = -1;
+    for (int i = 0; i < *count && p->leader < 0; i++)
+        p->leader = metadata->topics[0].partitions[i].leader;
     rd_kafka_metadata_destroy(metadata);
     if (error != 0 && error != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART)
         return fail_request(p, error, msg);
@@ -283,7 +287,9 @@ int kafka_probe_highest_time(struct kafka_client *client, const struct task *tas
 
 /* ---- Messages that Kafka no longer has ---- */
 
-#define GIVE_FLOORS "set kafka_sequences with ALTER ROUTINE LOAD; see docs/guide/debezium.md"
+#define GIVE_FLOORS                                                                           \
+    "set kafka_sequences above 0, with kafka_partitions and kafka_offsets, in ALTER ROUTINE " \
+    "LOAD; see docs/guide/debezium.md#a-new-job-for-a-table-with-rows"
 
 /* Fails if a partition without a floor no longer begins at offset 0. */
 static int refuse_deletion(struct probe *p, const struct task *task, struct tg_errmsg *msg)
@@ -309,7 +315,8 @@ static int refuse_deletion(struct probe *p, const struct task *task, struct tg_e
     return err;
 }
 
-/* Asks for the settings of the topic. Returns the result, which the caller destroys. */
+/* Asks p->leader for the settings of the topic, since the job need not be able to reach librdkafka's default,
+ * the controller. Returns the result, which the caller destroys. */
 static rd_kafka_event_t *describe_topic(const struct probe *p)
 {
     rd_kafka_t *handle = p->client->handle;
@@ -320,6 +327,7 @@ static rd_kafka_event_t *describe_topic(const struct probe *p)
         rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, rd_kafka_topic_name(p->client->topic));
 
     (void)rd_kafka_AdminOptions_set_request_timeout(options, p->request_ms, NULL, 0);
+    (void)rd_kafka_AdminOptions_set_broker(options, p->leader, NULL, 0);
     rd_kafka_DescribeConfigs(handle, &topic, 1, options, queue);
     rd_kafka_event_t *result = rd_kafka_queue_poll(queue, -1); /* a timeout is a result too */
     rd_kafka_ConfigResource_destroy(topic);
@@ -350,37 +358,37 @@ static rd_kafka_resp_err_t find_cleanup_policy(rd_kafka_event_t *result, const c
     return *policy != NULL ? 0 : RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE;
 }
 
-/* Whether another request for the topic's settings may succeed. */
-static bool is_temporary(rd_kafka_resp_err_t error)
-{
-    return error == RD_KAFKA_RESP_ERR__TIMED_OUT || error == RD_KAFKA_RESP_ERR__TIMED_OUT_QUEUE ||
-           error == RD_KAFKA_RESP_ERR__TRANSPORT || error == RD_KAFKA_RESP_ERR_REQUEST_TIMED_OUT ||
-           error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART;
-}
-
-/* Fails unless the topic is known not to be compacted, naming `partition` as one without a floor. The offsets
- * do not show compaction, because transactions leave the same gaps. */
+/* Fails unless the topic is known not to be compacted. `partition` is one without a floor, for the error.
+ * The offsets do not show compaction, because transactions leave the same gaps. */
 static int refuse_compaction(struct probe *p, int32_t partition, struct tg_errmsg *msg)
 {
+    int count;
+    const int err = count_partitions(p, &count, msg);
+
+    if (err != 0)
+        return err;
     rd_kafka_event_t *result = describe_topic(p);
     const char *policy = "";
     const rd_kafka_resp_err_t error = find_cleanup_policy(result, &policy);
     const bool is_compacted = error == 0 && strstr(policy, "compact") != NULL;
 
     rd_kafka_event_destroy(result);
-    if (is_temporary(error))
-        return fail_request(p, error, msg);
-    if (error == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED)
-        return tg_fail(msg, TG_CONFLICT,
-                       "the table has rows, and the job may not ask whether partition %d is "
-                       "compacted; allow DescribeConfigs on the topic, or " GIVE_FLOORS,
-                       partition);
-    if (error != 0 || is_compacted)
-        return tg_fail(msg, TG_CONFLICT,
-                       "partition %d %s, so the table's rows may have higher sequence values than "
-                       "new events; " GIVE_FLOORS,
-                       partition, is_compacted ? "is compacted" : "has an unknown cleanup.policy");
-    return 0;
+    if (is_compacted)
+        return tg_fail(
+            msg, TG_CONFLICT,
+            "the topic is compacted, so the table's rows may have higher sequence values "
+            "than new events; for partition %d and all others, " GIVE_FLOORS,
+            partition);
+    if (error == 0)
+        return 0;
+    const bool is_unsupported = error == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE;
+    const int code = is_unsupported ? TG_UNSUPPORTED : fail_request(p, error, msg);
+
+    return tg_fail(msg, code,
+                   "the table has rows, and the job cannot read cleanup.policy to rule out "
+                   "compaction (%s); allow DescribeConfigs on the topic, or for partition %d and "
+                   "all others, " GIVE_FLOORS,
+                   rd_kafka_err2str(error), partition);
 }
 
 static int check_floors_once(struct probe *p, const struct task *task, struct tg_errmsg *msg)

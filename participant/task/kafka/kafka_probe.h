@@ -27,10 +27,10 @@ struct kafka_time_search {
  * and otherwise up to 44. Fails with TG_TIMEOUT at the deadline, and otherwise like a probe. */
 int kafka_probe_highest_time(struct kafka_client *client, const struct task *task,
                              struct kafka_time_search *search, struct tg_errmsg *msg);
-/* Fails with TG_CONFLICT if a cursor in the task's order has no floor, and Kafka may have removed messages
- * of its partition, because kafka_probe_highest_time cannot find their timestamps. That is so if the partition
- * no longer begins at offset 0, or if the topic's cleanup.policy includes compaction or cannot be read. The
- * other errors are those of a probe. */
+/* Fails with TG_CONFLICT if a cursor in the task's order has no floor, and its partition is compacted or no
+ * longer begins at offset 0, because kafka_probe_highest_time cannot find the timestamps of removed messages.
+ * Fails with TG_DENIED or TG_UNSUPPORTED if the brokers do not give the topic's cleanup.policy, and otherwise
+ * like a probe. */
 int kafka_probe_check_floors(struct kafka_client *client, const struct task *task,
                              struct tg_errmsg *msg);
 /* The order's cursor of a partition, or its start if it has none. */

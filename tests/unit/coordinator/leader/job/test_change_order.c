@@ -281,6 +281,18 @@ static void test_offset_of_a_snapshot_belongs_to_one_log(void **state)
     }
 }
 
+static void test_sequence_value_needs_a_numeric_offset(void **state)
+{
+    (void)state;
+    create_sequenced_table();
+    expect(SEQUENCED KAFKA(", 'kafka_partitions' = '0', 'kafka_offsets' = 'OFFSET_BEGINNING', "
+                           "'kafka_sequences' = '5'"),
+           "give its offset in kafka_offsets as a number");
+    sql(SEQUENCED KAFKA(
+        ", 'kafka_partitions' = '0', 'kafka_offsets' = '0', 'kafka_sequences' = '5'"));
+    assert_int_equal(job_sequence_before(&job()->cursors[0]), 5);
+}
+
 static void test_level_3_gets_no_new_field(void **state)
 {
     (void)state;
@@ -345,6 +357,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_only_the_first_batch_checks_for_earlier_rows, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_metadata_fills_a_column_with_a_comma, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_sequence_value_needs_a_numeric_offset, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_level_3_gets_no_new_field, setup, teardown),
         cmocka_unit_test_setup_teardown(test_syntax_of_metadata, setup, teardown),
     };

@@ -287,7 +287,7 @@ static void test_earlier_rows_need_the_timestamps_of_deleted_messages(void **sta
 {
     (void)state;
     task.order.fills_sequence = task.order.has_earlier_rows = true;
-    run(TASK_LOAD, at(1), "has an unknown cleanup.policy"); /* the mock has no DescribeConfigs */
+    run(TASK_LOAD, at(1), "cannot read cleanup.policy"); /* the mock has no DescribeConfigs */
     struct job_cursor cursor = at(overfill("t"));
 
     produce("t", 500);
