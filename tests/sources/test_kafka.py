@@ -226,7 +226,7 @@ def test_compaction_does_not_pause_a_job_with_a_backlog(cluster, kafka):
 @pytest.mark.parametrize("offset", ["OFFSET_BEGINNING", 3])
 def test_later_offset_wins_after_compacted_messages(cluster, kafka, offset):
     """A row and a deleted row have the timestamps of messages that compaction has removed."""
-    c, name = cluster(1, 1), f"replaced_{offset}".lower()
+    c, name = cluster(1, 1), f"outdated_{offset}".lower()
     topic, stream = Compacted(kafka, name), ChangeStream(1)
 
     def send(step_ms, change, *args):
