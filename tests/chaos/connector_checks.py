@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Checks that the connectors' table has each record below the saved offset exactly once."""
 
-from history import VISIBLE_WAIT_S
-
 
 def check(recording, records):
     """`records` are the table's rows as (writer, offset, load number)."""
@@ -16,21 +14,21 @@ def unconfirmed_labels(listings, commits):
     """The labels whose records a Kafka task may store a second time, as it would with Doris.
 
     A restarted task skips only the records of VISIBLE labels. It loads the others again, although a
-    commit of its predecessor may be in flight or unpublished. That is no excuse for a label that is
-    missing from the listing, or that is not VISIBLE after its commit was acknowledged as visible."""
+    commit of its predecessor may be in flight. That is no excuse for a label that is COMMITTED or
+    missing from the listing, or that is not VISIBLE after its commit was acknowledged."""
     invokes = {event["n"]: event for event in commits if event["type"] == "invoke"}
     requested, acknowledged = set(), {}
     for event in commits:
         invoke = invokes[event["n"]]
         if event["type"] != "invoke" and event.get("sent") is not False:
             requested.add(invoke["label"])
-        if event["type"] == "ok" and event["t"] - invoke["t"] < VISIBLE_WAIT_S * 1e9:
+        if event["type"] == "ok":
             acknowledged.setdefault(invoke["label"], event["t"])
     return {
         label
         for listing in listings
         for label, state in listing["val"].items()
-        if state in ("PRECOMMITTED", "COMMITTED")
+        if state == "PRECOMMITTED"
         and label in requested
         and not (label in acknowledged and acknowledged[label] < listing["began"])
     }

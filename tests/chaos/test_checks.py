@@ -666,12 +666,12 @@ class Connectors(Case):
 
     def test_kafka_repeats_an_unconfirmed_commit(self):
         self.assert_valid(self.repeated("PRECOMMITTED", {"type": "info"}))
-        self.assert_valid(self.repeated("COMMITTED", {"type": "ok", "t": 4 * S}))
 
     def test_kafka_repeats_nothing_else(self):
         self.assert_violation(self.repeated(None, {"type": "info"}))
         self.assert_violation(self.repeated("ABORTED", {"type": "info"}))
-        self.assert_violation(self.repeated("COMMITTED", {"type": "ok"}))
+        self.assert_violation(self.repeated("COMMITTED", {"type": "info"}))
+        self.assert_violation(self.repeated("PRECOMMITTED", {"type": "ok"}))
         self.assert_violation(self.repeated("PRECOMMITTED", {"type": "fail", "sent": False}))
         thrice = [(0, 5), (0, 6), (0, 7), (1, 7)]
         self.assert_violation(self.repeated("COMMITTED", {"type": "info"}, thrice))

@@ -445,6 +445,23 @@ def test_listing_needs_every_table_of_a_transaction(cluster):
         assert kafka_offsets(user, "t") == offsets
 
 
+@pytest.mark.long
+def test_listing_fails_while_a_commit_is_not_visible(cluster):
+    c = start(cluster)
+    user = User(c, "kafka", "LOAD_PRIV ON d.t")
+    txn = c.precommit("t", "1\n", {"label": kafka_label("t", 9)})
+    c.participants[0].kill()
+    c.wait_online(0)
+    assert user.txn("commit", txn_id=txn).json()["status"] == "Success"
+    with pytest.raises(pymysql.Error, match=f"transaction {txn} .* committed but not yet visible"):
+        kafka_offsets(user, "t")
+    assert kafka_offsets(user, "u") == []
+    assert len(c.sql("SHOW TRANSACTION WHERE status = 'COMMITTED'", "d")["data"]) == 1
+    c.participants[0].start()
+    c.wait_load_state(kafka_label("t", 9), "VISIBLE")
+    assert kafka_offsets(user, "t") == [9]
+
+
 def start_flink_job(user):
     """Checks the first label as Flink's connector does, and returns the text of its exception, if any."""
     probe = user.load("t", b"", label="nightly_d_t_0_1", two_phase_commit="true").json()

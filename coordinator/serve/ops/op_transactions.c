@@ -138,6 +138,22 @@ static bool is_listed(void *data, const struct txn *txn)
            !is_omitted_load(call, txn);
 }
 
+/* Refuses a listing by LIKE that has a two-phase load that is committed, but not yet visible. A
+ * connector takes only VISIBLE labels for stored, and would load the records of that one again. */
+static int check_published(const struct op_call *call, struct tg_errmsg *msg)
+{
+    if (call->stmt.filter != STATEMENT_FILTER_LIKE)
+        return 0;
+    for (const struct txn *txn = call->txns; txn != NULL; txn = txn->older_label)
+        if (txn->state == TXN_COMMITTED && txn->precommit_us != 0)
+            return tg_fail(msg, TG_REFUSED,
+                           "cannot list the transactions by LIKE: transaction %" PRIu64
+                           " with label %s is committed but not yet visible, and a connector would "
+                           "load its rows again; retry, or list with WHERE status = 'COMMITTED'",
+                           txn->id, txn->label);
+    return 0;
+}
+
 static int print_transactions(const struct op_call *call, struct result *out, struct tg_errmsg *msg)
 {
     uint32_t rows = 0;
@@ -154,6 +170,8 @@ static int print_transactions(const struct op_call *call, struct result *out, st
                        "too many transactions match to check them against the restores and "
                        "reverts of their tables: use a longer pattern, or shorten the retention of "
                        "those tables");
+    if ((err = check_published(call, msg)) != 0)
+        return err;
     result_begin(out, RESULT_COLUMNS(columns));
     for (const struct txn *txn = call->txns; txn != NULL && err == 0; txn = txn->older_label) {
         if (++rows > QUERY_ROWS_MAX)
