@@ -335,9 +335,9 @@ static void print_label(const struct file_load *job, size_t from, size_t to, cha
         if (i == from || strcmp(name, first) < 0)
             first = name;
     }
-    snprintf(label, LABEL_BYTES, "%.64s-%0*" PRIx32 "%0*" PRIx64, first[0] != '\0' ? first : "load",
-             LABEL_OPTIONS_DIGITS, (uint32_t)(job->options->identity ^ job->created_us),
-             LABEL_FILES_DIGITS, files);
+    snprintf(label, LABEL_BYTES, "%.64s-%0*" PRIx32 "%0*" PRIx64,
+             first[0] != '\0' ? first : LABEL_NAME_OF_PIPES, LABEL_OPTIONS_DIGITS,
+             (uint32_t)(job->options->identity ^ job->created_us), LABEL_FILES_DIGITS, files);
     for (char *c = label; *c != '\0'; c++)
         if (!txn_label_is_plain((char[]){*c, '\0'}))
             *c = '_';

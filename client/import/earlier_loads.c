@@ -4,6 +4,7 @@
  *
  * 1. The *last load* is the newest commit of this input. Its label starts with the derived label.
  * 2. A *rival* is a later commit that had other contents, and may have had one of the same files.
+ *    In a table with a key, so is a later write that does not say which files it had.
  * 3. Without a rival, the input is a retry of the last load. With one, the run fails.
  *
  * The input is never loaded again unasked, because a script that writes each batch to one path, and is
@@ -34,6 +35,7 @@ struct search {
     struct earlier_load last;
     struct buf partitions;  /* that the last load wrote, each followed by NUL; empty if unknown */
     uint64_t rival_version; /* of the newest rival, or 0 */
+    bool is_rival_unknown;  /* it does not say which files it had */
     uint64_t replaced_by;   /* a version that replaced or dropped one of `partitions`, or 0 */
 };
 
@@ -132,12 +134,34 @@ static bool is_rival(const struct search *search, const struct earlier_load *lat
            (!can_compare_paths && is_same_name_with_other_contents(d->label, later->label));
 }
 
+/* Whether a label is derived from the name of a file, as those of release 0.4.0, which have no paths. */
+static bool names_a_file(const char *label)
+{
+    const char *dash = strrchr(label, '-');
+
+    return dash != NULL && strlen(dash + 1) == LABEL_DIGITS &&
+           strspn(dash + 1, "0123456789abcdef") == LABEL_DIGITS &&
+           !slice_equal_str(slice_of(label, (size_t)(dash - label)), LABEL_NAME_OF_PIPES);
+}
+
+/* Whether the commit wrote rows of unknown origin, as those of a pipe, of --raw and of other clients. */
+static bool has_unknown_input(const struct json_value *instant, const struct earlier_load *load)
+{
+    const char *action = client_json_str(instant, "action", "");
+    const bool writes_rows = strcmp(action, "deltacommit") == 0 || strcmp(action, "commit") == 0;
+
+    return writes_rows && load->paths.count == 0 && !names_a_file(load->label);
+}
+
 static bool note_rival(void *data, const struct json_value *instant)
 {
     struct search *search = data;
     const struct earlier_load load = read_load(instant);
 
-    if (is_commit(instant) && load.version > search->last.version && is_rival(search, &load))
+    if (!is_commit(instant) || load.version <= search->last.version)
+        return false;
+    search->is_rival_unknown = search->destination->has_key && has_unknown_input(instant, &load);
+    if (search->is_rival_unknown || is_rival(search, &load))
         search->rival_version = load.version;
     return search->rival_version != 0;
 }
@@ -211,6 +235,13 @@ static int check_retry(struct search *search)
     char next_label[LABEL_BYTES];
 
     snprintf(next_label, sizeof next_label, "%s-%" PRIu64, d->label, last->version);
+    if (search->is_rival_unknown)
+        return tg_fail(&d->msg, TG_REFUSED,
+                       "nothing was loaded: this input was loaded as version %" PRIu64
+                       " of table %s, but version %" PRIu64 ", a write from a pipe or another "
+                       "client, may have changed its rows; if the table needs this input again, "
+                       "give --label %s; a job that shares its table should choose its own labels",
+                       last->version, d->table, search->rival_version, next_label);
     if (search->rival_version != 0)
         return tg_fail(&d->msg, TG_REFUSED,
                        "nothing was loaded: this input was loaded as version %" PRIu64
@@ -236,6 +267,13 @@ static int check_retry(struct search *search)
                        "order, give --label %s",
                        last->version, d->table,
                        is_order_known ? "in another order" : "in an unknown order", next_label);
+    /* The offered label may have been used after the files had changed once more. */
+    if (strcmp(last->label, d->label) != 0 && last->paths.contents != search->paths->contents)
+        return tg_fail(&d->msg, TG_REFUSED,
+                       "nothing was loaded: this input was loaded before, but label %s then loaded "
+                       "other contents or another order of files into table %s; if the table needs "
+                       "this input again, give --label %s",
+                       last->label, d->table, next_label);
     return check_not_replaced(search);
 }
 

@@ -9,6 +9,7 @@
 /* A derived label is NAME-OPTIONS FILES without the space. OPTIONS and FILES are hashes, in so many
  * hexadecimal digits; FILES covers the names and contents. */
 enum { LABEL_OPTIONS_DIGITS = 8, LABEL_FILES_DIGITS = 16 };
+#define LABEL_NAME_OF_PIPES "load" /* the NAME of an input that has no file name */
 
 /* Checks an input whose derived label, destination->label, has committed. Returns 0 if the input is a
  * retry of a load that has not been undone or replaced. Otherwise returns TG_REFUSED or the error of a

@@ -21,6 +21,7 @@ from test_users import PASSWORD, User
 SUM = "v BIGINT SUM) AGGREGATE"
 UNIQUE = "v BIGINT) UNIQUE"
 DUPLICATE = "v BIGINT) DUPLICATE"
+MERGE_ON_WRITE = "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')"
 LOADED, SKIPPED = "Loaded ", "Already loaded"
 REFUSED = "then loaded other contents"
 CSV = {"format": "csv_with_names", "column_separator": ","}
@@ -39,9 +40,9 @@ def label_in(output):
 
 
 class Table:
-    def __init__(self, c, model=SUM, key="id BIGINT"):
+    def __init__(self, c, model=SUM, key="id BIGINT", clauses=""):
         self.c, self.name = c, f"t{next(numbers)}"
-        c.sql(f"CREATE TABLE d.{self.name} ({key}, {model} KEY(id)")
+        c.sql(f"CREATE TABLE d.{self.name} ({key}, {model} KEY(id) {clauses}")
         self.user = User(c, f"loader_{self.name}", f"LOAD_PRIV ON d.{self.name}")
         self.env = {"TIDEGATE_USER": self.user.name, "TIDEGATE_PASSWORD": PASSWORD}
 
@@ -149,6 +150,52 @@ def test_later_load_with_a_label_or_in_a_set(c, model, has_label, has_set):
     path = write(Path.cwd() / "other/../prices.csv", 20)
     t.run(*others, path, *(["--label", t.name] if has_label else []))
     assert LOADED in t.confirm(write("prices.csv", 10)) and SKIPPED in t.run("prices.csv")
+
+
+@pytest.mark.parametrize("writer", ["http", "raw", "pipe", "sql"])
+@pytest.mark.parametrize(
+    "model, clauses", [(UNIQUE, ""), (UNIQUE, MERGE_ON_WRITE), (DUPLICATE, "")]
+)
+def test_later_write_that_records_no_paths(c, model, clauses, writer):
+    t = Table(c, model, clauses=clauses)
+    t.load(10)
+    raw = "--raw", *(f"-H{name}:{value}" for name, value in CSV.items())
+    {
+        "http": lambda: c.load_ok(t.name, "id,v\n1,20\n", CSV),
+        "raw": lambda: t.load(20, *raw),
+        "pipe": lambda: t.pipe(20),
+        "sql": lambda: c.sql(f"INSERT INTO d.{t.name} VALUES (1, 20)"),
+    }[writer]()
+    if model == DUPLICATE:  # no later row hides those of the file
+        assert SKIPPED in t.load(10) and t.values() == [10, 20]
+        return
+    error = t.load(10, status=1)
+    assert "version 2, a write from a pipe or another client" in error
+    t.load(10, "--label", label_in(error))
+    assert SKIPPED in t.load(10) and t.values() == [10]
+
+
+@pytest.mark.parametrize("model", [UNIQUE, DUPLICATE])
+def test_deleted_rows_are_not_loaded_already(c, model):
+    t = Table(c, model)
+    t.load(10)
+    c.sql(f"DELETE FROM d.{t.name} WHERE id = 1")
+    assert "nothing was loaded" in t.load(10, status=1)
+
+
+def test_offered_label_was_used_for_another_content(c):
+    t = Table(c, UNIQUE)
+    t.load(10)
+    t.load(20)
+    t.load(30, "--label", label_in(t.load(10, status=1)))
+    assert LOADED in t.confirm(write("prices.csv", 10)) and t.values() == [10]
+
+
+def test_repeated_loop_of_release_0_4_skips_its_files(c):
+    t = Table(c, UNIQUE)
+    t.load_as_release_0_4(write("a.csv", 1))
+    t.load_as_release_0_4(write("b.csv", 2))
+    assert SKIPPED in t.run("a.csv") and SKIPPED in t.run("b.csv")
 
 
 def test_repeated_loop_skips_its_sets(c):
@@ -297,7 +344,7 @@ def test_loads_of_release_0_4(c):
 
 @pytest.mark.long
 def test_later_load_is_found_in_a_long_archived_timeline(c, proxy):
-    t = Table(c, UNIQUE)
+    t = Table(c, DUPLICATE)
     t.load(10)
     t.load(20)
     with ThreadPoolExecutor(8) as pool:  # more than a page

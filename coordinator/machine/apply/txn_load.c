@@ -306,8 +306,8 @@ static const struct txn_load *find_label_owner(const struct txn *txn,
 }
 
 /* Finishes a load without its rowsets, if `owner` had the same input. No version binds those rowsets,
- * so they are collected when the transaction ends. The load's commit options stay: they equal the
- * owner's, because the digest covers them. */
+ * so they are collected when the transaction ends. The load's commit options stay: the digest covers
+ * them, so they equal the owner's, except for the comment. */
 static int record_repetition(struct state *state, struct txn *txn, const struct txn_load *owner,
                              const struct command_load_done *command, struct apply_result *result)
 {
