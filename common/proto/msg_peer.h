@@ -66,10 +66,11 @@ RECORD_DECLARE(peer_report, PEER_REPORT_FIELDS);
     F(ARRAY(RECORD(peer_report), count, NODES_MAX), peers) /* includes the node itself */
 RECORD_DECLARE(node_evidence, NODE_EVIDENCE_FIELDS);
 
-#define PARTICIPANT_VERDICT_FIELDS(F) \
-    F(UINT(node_id), node)            \
-    F(CHARS(ADDRESS_BYTES), rpc)      \
-    F(UINT(uint8_t), cause) /* enum slow_cause */
+#define PARTICIPANT_VERDICT_FIELDS(F)                      \
+    F(UINT(node_id), node)                                 \
+    F(CHARS(ADDRESS_BYTES), rpc)                           \
+    F(UINT(uint8_t), cause)          /* enum slow_cause */ \
+    F(ADDED(UINT(uint16_t)), domain) /* 1 + participants_domain(); 0 if the leader does not say */
 RECORD_DECLARE(participant_verdict, PARTICIPANT_VERDICT_FIELDS);
 
 #endif

@@ -124,7 +124,8 @@ MESSAGE_DECLARE(msg_status, MSG_STATUS_FIELDS);
     /* From a leader: itself and the voters that it reaches. */                                    \
     F(ADDED(ARRAY(UINT(uint64_t), voter_count, COORDINATORS_MAX)), voters)                         \
     F(ADDED(RECORD(coordinator_info)), own) /* the addresses that a member advertises */           \
-    F(ADDED(RECORD(vitals)), vitals)
+    F(ADDED(RECORD(vitals)), vitals)                                                               \
+    F(ADDED(CHARS(NAME_BYTES)), zone) /* "" if none is set */
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
 
 #endif

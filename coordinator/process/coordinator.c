@@ -244,6 +244,7 @@ static int open_frontend(struct coordinator *c, struct tg_errmsg *msg)
 
     if (err != 0)
         return err;
+    memcpy(c->core.dispatch.zone, c->options->zone, sizeof c->core.dispatch.zone);
     c->core.dispatch.has_tls = loop_tls(c->loop) != NULL;
     c->core.dispatch.memory = c->core.dispatch.times.memory = &c->op_memory;
     c->core.dispatch.workers = op_workers_open(c->loop, &c->op_memory);

@@ -10,12 +10,17 @@
 #include "common/base/log.h"
 #include "common/login/http_login.h"
 #include "common/net/auth.h"
+#include "common/proto/node_zone.h"
 
 #define OPTIONS struct coordinator_options
 
 const struct config_option coordinator_option_table[] = {
     STRING(CONFIG_PATH, data_dir, "", "Data directory; created if its parent exists. Required.",
            "Node"),
+    TEXT(zone, "",
+         "Rack or availability zone of this node. It sends small requests to the participants of "
+         "this zone, and the status warns if one zone has too many coordinators.",
+         NULL),
     LOG_ROWS,
     BYTES(memory_bytes, 0, 1024 * GIB, "0",
           "Memory limit for all requests, statements and unsent results together. 0 means a "
@@ -245,6 +250,8 @@ int coordinator_options_check(struct coordinator_options *options, struct tg_err
         return tg_fail(msg, TG_INVALID, "data_dir is required");
     if (address_parse_host(options->host, strlen(options->host), options->host, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "host");
+    if (node_zone_check(options->zone, msg) != 0)
+        return TG_INVALID;
     if (advertised[0] != '\0' &&
         address_parse_host(advertised, strlen(advertised), advertised, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "advertise_host");

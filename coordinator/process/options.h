@@ -14,6 +14,7 @@ enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 40
 
 struct coordinator_options {
     char data_dir[OPTION_PATH_BYTES];
+    char zone[NAME_BYTES];
     char log_level[16];
     char log_format[16];
     uint64_t memory_bytes;

@@ -229,6 +229,10 @@ void peer_monitor_follow(struct peer_monitor *m, node_id self,
             peer->padded_late_us = 0;
     }
     m->count = count;
+    const struct monitored_peer *own = find(m, self);
+    const uint16_t own_domain = own != NULL ? own->verdict.domain : 0;
+    for (uint32_t i = 0; i < count; i++)
+        m->peers[i].state.shares_domain = own_domain != 0 && peers[i].domain == own_domain;
     pthread_mutex_unlock(&m->lock);
 }
 

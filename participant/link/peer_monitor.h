@@ -20,6 +20,7 @@ struct peer_state {
     bool is_slow;          /* the leader's verdict */
     bool is_cut;           /* that verdict is SLOW_LINK_DOWN */
     bool is_unresponsive;  /* silent for a second, or its disk alone has stalled for that long */
+    bool shares_domain;    /* it is in the zone of this node or, without zones, on its host */
     uint64_t queued_bytes; /* of all loads */
 };
 

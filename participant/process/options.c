@@ -2,12 +2,12 @@
 /* The participant's options. */
 #include "participant/process/options.h"
 
-#include <ctype.h>
 #include <string.h>
 
 #include "common/base/config_rows.h"
 #include "common/login/http_login.h"
 #include "common/net/auth.h"
+#include "common/proto/node_zone.h"
 #include "common/types/ids.h"
 
 #define OPTIONS struct participant_options
@@ -202,11 +202,8 @@ int participant_options_check(struct participant_options *options, struct tg_err
 
     if (options->data_dir[0] == 0)
         return tg_fail(msg, TG_INVALID, "data_dir is required");
-    for (const char *c = options->zone; *c != '\0'; c++)
-        if (!isalnum((unsigned char)*c) && strchr("-_.", *c) == NULL)
-            return tg_fail(msg, TG_INVALID,
-                           "invalid zone \"%s\"; use letters, digits, '-', '_' and '.'",
-                           options->zone);
+    if (node_zone_check(options->zone, msg) != 0)
+        return TG_INVALID;
     if (address_parse_host(options->host, strlen(options->host), options->host, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "host");
     if (http_login_check_proxies(options->trusted_proxies, msg) != 0 ||

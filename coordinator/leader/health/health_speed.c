@@ -90,6 +90,7 @@ void health_share_verdicts(struct health *health, const struct participants *par
 
         reply->peers[i].node = speed->node;
         reply->peers[i].cause = (uint8_t)speed->verdict.cause;
+        reply->peers[i].domain = 1 + participants_domain(participants, &participants->list[i]);
         memcpy(reply->peers[i].rpc, participants->list[i].rpc, ADDRESS_BYTES);
         reply->wants_sync |= speed->verdict.present_ms > 0 && verdict_wants_syncs(&speed->verdict);
     }

@@ -61,6 +61,7 @@ void peer_table_update(struct peer_table *peers, const struct msg_status_reply *
     peer->alarms = status->alarms;
     peer->feature_level = status->feature_level;
     peer->mysql_port = status->mysql_port;
+    memcpy(peer->zone, status->zone, sizeof peer->zone);
     peer->is_stopping = status->is_stopping;
     peer->omits_us = status->voter_count > 0;
     for (uint32_t i = 0; i < status->voter_count; i++)

@@ -50,6 +50,7 @@ struct peer_status {
     uint64_t disk_free_bytes;
     uint32_t alarms;
     uint16_t mysql_port;
+    char zone[NAME_BYTES]; /* "" if it has none, or has not responded since this node started */
     uint32_t feature_level;
     uint8_t log_check; /* enum consensus_log */
     bool is_stopping;

@@ -51,11 +51,26 @@ static bool participants_share_host(const struct participant_info *a,
     return port != NULL && strncmp(a->rpc, b->rpc, (size_t)(port - a->rpc) + 1) == 0;
 }
 
+static bool participants_share_domain(const struct participant_info *a,
+                                      const struct participant_info *b)
+{
+    return strcmp(a->zone, b->zone) == 0 && (a->zone[0] != '\0' || participants_share_host(a, b));
+}
+
 uint8_t participants_closeness(const struct participant_info *a, const struct participant_info *b)
 {
-    bool same_host = participants_share_host(a, b);
-    bool same_zone = strcmp(a->zone, b->zone) == 0 && (a->zone[0] != '\0' || same_host);
-    return (uint8_t)(same_zone * REPLICAS_MAX + same_host);
+    return (uint8_t)(participants_share_domain(a, b) * REPLICAS_MAX +
+                     participants_share_host(a, b));
+}
+
+uint8_t participants_domain(const struct participants *participants,
+                            const struct participant_info *participant)
+{
+    const struct participant_info *first = participants->list;
+
+    while (first != participant && !participants_share_domain(first, participant))
+        first++;
+    return (uint8_t)(first - participants->list);
 }
 
 bool participants_is_current(const struct participants *participants, node_id node, uint64_t epoch)

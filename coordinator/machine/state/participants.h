@@ -57,6 +57,10 @@ uint8_t participants_zone(const struct participants *participants,
  * host of one without a zone is its zone. In a sum over the other replicas of a tablet, which is
  * below 16, one shared zone outweighs all shared hosts. */
 uint8_t participants_closeness(const struct participant_info *a, const struct participant_info *b);
+/* Returns the participant's failure domain: its zone or, if it has none, its host. The number is the
+ * position of the first participant in that domain, so it changes with the membership. */
+uint8_t participants_domain(const struct participants *participants,
+                            const struct participant_info *participant);
 /* Counts participants that are not decommissioning, other than `except` (0: none). */
 uint32_t participants_active(const struct participants *participants, node_id except);
 /* True if `epoch` is the node's current registration. */

@@ -94,6 +94,7 @@ static void handle_status(struct dispatch_request *request)
     strcpy(reply->program_version, TIDEGATE_VERSION);
     reply->feature_level = dispatch->feature_level;
     reply->mysql_port = dispatch->mysql_port;
+    memcpy(reply->zone, dispatch->zone, sizeof reply->zone);
     members_infos(&state->coordinators, &reply->coordinators);
     reply->is_stopping = dispatch->is_stopping;
     if (dispatch->peer_status != NULL)

@@ -70,6 +70,7 @@ struct dispatch {
     uint32_t recycle_bin_keep_s; /* likewise */
     uint32_t feature_level;      /* the highest to which this node lets the cluster rise */
     uint16_t mysql_port;         /* 0 if it is not open */
+    char zone[NAME_BYTES];       /* of this node; "" if none is set */
     const struct peer_table *peer_status;
     uint32_t peer_count;
     struct dispatch_peer peers[DISPATCH_PEERS_MAX];
