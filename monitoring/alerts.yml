@@ -131,6 +131,14 @@ groups:
           summary: Some tablets have too few healthy replicas.
           runbook: docs/operate/monitoring.md#tidegatetabletsunderreplicated
 
+      - alert: TidegateZoneLossStopsLoads
+        expr: max by (cluster, cause) (tidegate_zone_risks) > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: The loss of one zone could stop loads.
+          runbook: docs/operate/monitoring.md#tidegatezonelossstopsloads
+
       - alert: TidegateLoadsFailing
         expr: |
           sum by (cluster) (rate(tidegate_loads_total{status=~"fail|publish_timeout"}[5m]))

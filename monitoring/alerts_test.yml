@@ -186,6 +186,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_zone_risks{cause="no_zone", cluster="bad"}
+        values: 1+0x60
+      - series: tidegate_zone_risks{cause="tablets", cluster="bad"}
+        values: 0+0x60
+      - series: tidegate_zone_risks{cause="tablets", cluster="good"}
+        values: 0+0x20 2+0x40
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateZoneLossStopsLoads", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_loads_total{status="fail", cluster="bad"}
         values: 0+10x60
       - series: tidegate_loads_total{status="success", cluster="bad"}

@@ -26,12 +26,22 @@ static void print_ms(const struct json_value *member, const char *key)
         printf(" %8.1f", (double)us / 1000);
 }
 
+/* Prints the last column, and ends the line. */
+static void print_zone(const struct json_value *member)
+{
+    if (member_text(member, "zone").len == 0)
+        puts(" -");
+    else
+        printf(" %.*s\n", MEMBER(member, "zone"));
+}
+
 static void print_list(const struct json_value *data)
 {
     int width = table_column_width(json_value_get(data, "coordinators"), "http", 21);
 
-    printf("%-4s %-*s %-9s %-8s %-6s %-8s %12s %-16s %8s %8s %s\n", "ID", width, "HTTP", "STATUS",
-           "ROLE", "ALIVE", "LEADER", "LOG INDEX", "CLOCK AHEAD US", "SYNC MS", "RTT MS", "DISK");
+    printf("%-4s %-*s %-9s %-8s %-6s %-8s %12s %-16s %8s %8s %-5s %s\n", "ID", width, "HTTP",
+           "STATUS", "ROLE", "ALIVE", "LEADER", "LOG INDEX", "CLOCK AHEAD US", "SYNC MS", "RTT MS",
+           "DISK", "ZONE");
     JSON_FOR_EACH (member, json_value_get(data, "coordinators")) {
         const struct slice disk = member_text(member, "disk");
 
@@ -46,9 +56,10 @@ static void print_list(const struct json_value *data)
         print_text(member, "clock_ahead_us", 16);
         print_ms(member, "sync_us");
         print_ms(member, "round_trip_us");
-        printf(" %s\n", slice_equal_str(disk, "free")      ? "ok"
+        printf(" %-5s", slice_equal_str(disk, "free")      ? "ok"
                         : slice_equal_str(disk, "reserve") ? "low"
                                                            : "full");
+        print_zone(member);
     }
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Updates the coordinator's metrics before each GET /metrics. */
 #include "common/base/metrics.h"
+#include "coordinator/leader/health/zone_risk.h"
 #include "coordinator/leader/status/erasure_status.h"
 #include "coordinator/leader/status/limit_usage.h"
 #include "coordinator/machine/apply/exports.h"
@@ -32,6 +33,7 @@ static void count_tablets(struct coordinator *c, bool leads)
     const struct state *state = consensus_state(c->core.dispatch.consensus);
     const uint64_t now_ms = clock_monotonic_ms(c->core.dispatch.clock);
     const bool all_online = count_offline(c, state, leads) == 0;
+    const struct zone_risk risk = zone_risk_of(state, &c->core.peers.table);
     const struct table *table = catalog_table_by_id(&state->catalog, c->count_next);
 
     if (table == NULL) { /* also if it has been purged since the last step */
@@ -57,6 +59,8 @@ static void count_tablets(struct coordinator *c, bool leads)
                                           usable < tablet_write_quorum(tablet) &&
                                           tablet_partition(tablet)->dropped == 0;
             c->counting.changing += replication_is_changing(tablet);
+            c->counting.needing_one_zone +=
+                table_is_live(table) && zone_risk_of_tablet(&risk, tablet) != NULL;
         }
         visited += 1 + table->tablet_count;
     }
@@ -127,6 +131,28 @@ static void set_health_metrics(const struct coordinator *c, const struct state *
     metrics_set_gauge("tidegate_tablets_without_quorum",
                       "tablets without a write quorum of healthy, online replicas (leader only)",
                       leads ? c->counted.without_quorum : 0);
+}
+
+static void set_zone_risk(const char *cause, uint64_t count)
+{
+    metric_set(metric_gauge("tidegate_zone_risks",
+                            "nodes or tablets because of which the loss of one zone could stop "
+                            "loads (leader only)",
+                            &(struct metric_label){"cause", cause}, 1),
+               (int64_t)count);
+}
+
+static void set_zone_metrics(const struct coordinator *c, const struct state *state, bool leads)
+{
+    const struct zone_risk risk =
+        leads ? zone_risk_of(state, &c->core.peers.table) : (struct zone_risk){0};
+    uint64_t without_zone = (uint64_t)__builtin_popcount(risk.coordinators_without_zone);
+
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        without_zone += node_set_has(&risk.participants_without_zone, i);
+    set_zone_risk("no_zone", without_zone);
+    set_zone_risk("coordinators", (uint64_t)__builtin_popcount(risk.critical_voters));
+    set_zone_risk("tablets", leads ? c->counted.needing_one_zone : 0);
 }
 
 static uint64_t oldest_open_age_us(const struct state *state, uint64_t wall_us)
@@ -398,6 +424,7 @@ void coordinator_metrics_refresh(void *data)
                  "time since the oldest commit that is not published",
                  oldest_unpublished_age_us(state, wall));
     set_health_metrics(c, state, raft.is_leader);
+    set_zone_metrics(c, state, raft.is_leader);
     metrics_set_gauge("tidegate_participants", "registered participants",
                       state->participants.count);
     metrics_set_gauge("tidegate_http_connections", "open HTTP connections",

@@ -26,7 +26,7 @@ enum {
 };
 
 struct tablet_counts {
-    uint64_t under_replicated, without_quorum, disputed, changing;
+    uint64_t under_replicated, without_quorum, disputed, changing, needing_one_zone;
 };
 
 struct coordinator {

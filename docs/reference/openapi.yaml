@@ -3277,7 +3277,7 @@ components:
               role: {type: string, enum: [coordinator, participant]}
               id: {type: integer, format: int64}
               http: {type: string}
-              condition: {type: string, enum: [running, down, unreachable, full, lagging, verifying, incomplete]}
+              condition: {type: string, enum: [running, down, unreachable, full, lagging, verifying, incomplete, no_zone, critical_zone]}
         tables:
           description: At most 20
           type: array
@@ -3311,6 +3311,7 @@ components:
         disk_full: {type: boolean, description: Below its reserve}
         disk_free_bytes: {type: integer, format: int64}
         version: {type: string, description: Of the program; empty if unknown}
+        zone: {type: string, description: Empty if it has none}
         verdict: {type: string, enum: [ok, node_slow, link_down, disk_stalled]}
         sync_us: {type: integer, format: int64, description: 0 if unknown}
         round_trip_us: {type: integer, format: int64, description: 0 if unknown}
@@ -3412,6 +3413,7 @@ components:
         http: {type: string}
         rpc: {type: string}
         raft: {type: string}
+        zone: {type: string, description: 'Empty if it has none, or has not responded yet'}
         standing: {type: string, enum: [joins, votes, leaves]}
         role: {type: string, enum: [none, spare, standby, voter]}
         alive: {type: boolean}

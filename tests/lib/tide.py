@@ -678,6 +678,14 @@ class Cluster:
             if not node.alive():
                 node.start(wait=False)
 
+    def restart_in_zones(self, zones):
+        """Kills the nodes of {node: zone}, starts each in its zone, and waits until all are ready."""
+        for node, zone in zones.items():
+            node.kill()
+            node.set_option("zone", zone)
+        self.start_stopped()
+        self.wait_probes()
+
     def log_tails(self, lines=12):
         def state(node):  # a crash may leave nothing in the log
             if node.alive():

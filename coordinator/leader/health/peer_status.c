@@ -163,3 +163,15 @@ bool peer_table_disk(const struct peer_table *peers, uint64_t id, uint64_t now_u
     *disk = peer->disk;
     return true;
 }
+
+const char *peer_table_zone(const struct peer_table *peers, uint64_t id)
+{
+    enum { ZONE_OPTION_LEVEL = 5 }; /* that of the first release whose coordinators have a zone */
+    const struct peer_status *peer = peer_table_find(peers, id);
+
+    if (id == peers->self)
+        return peers->own.zone;
+    if (peer == NULL || (peer->zone[0] == '\0' && peer->feature_level < ZONE_OPTION_LEVEL))
+        return NULL;
+    return peer->zone;
+}

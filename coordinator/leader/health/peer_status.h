@@ -64,7 +64,7 @@ struct peer_table {
     uint32_t count;
     struct peer_status list[PEER_TABLE_MAX]; /* without this node */
     uint64_t self;
-    struct peer_status own; /* this node; only `disk`, `vitals`, `fault` and `score` */
+    struct peer_status own; /* this node; only `disk`, `zone`, `vitals`, `fault` and `score` */
     uint64_t hand_over_us;  /* no leader hands over before then */
 };
 
@@ -92,5 +92,8 @@ bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t w
 /* Sets the state of a peer's disk. Returns false if the peer has not responded recently. */
 bool peer_table_disk(const struct peer_table *peers, uint64_t id, uint64_t now_us,
                      enum status_disk *disk);
+/* Returns the zone of this node, or the last one that a peer has reported; "" if it has none. Returns
+ * NULL if the peer has not responded yet, or may run a release without that option. */
+const char *peer_table_zone(const struct peer_table *peers, uint64_t id);
 
 #endif

@@ -13,8 +13,8 @@
  * has no guard.
  *
  * Commands are in backquotes. The text after {?down} appears only if one of the problem's nodes has that
- * condition, and that after {?} always. Advice that can lose data says so. If it gives up a node, it
- * belongs after one of the first four of these conditions:
+ * condition, that after {?tables} only if the problem lists tables, and that after {?} always. Advice that
+ * can lose data says so. If it gives up a node, it belongs after one of the first four of these conditions:
  *
  *     {?gone}                   no node has reached any of the problem's nodes for STATUS_GONE_S
  *     {?gone_without_majority}  they are gone, and the remaining voters are no majority
@@ -150,6 +150,10 @@ PROBLEM(single_replica, WARNING, 0, "",
     "These tables have one replica, so each stops when any of its participants does, and is lost with a disk.",
     "Add replicas: `ALTER TABLE {db}.{table} SET (\"replication_num\" = \"{replicas}\")`",
     "operations.md#change-the-number-of-replicas")
+PROBLEM(zone_loss_stops_loads, WARNING, 0, "TidegateZoneLossStopsLoads",
+    "The nodes have zones, but the loss of one zone would stop loads, or might because a node has no zone.",
+    "{?no_zone}Set the option zone on each node that has none, and restart it. {?critical_zone}Without the coordinators in the critical zone, the others are no majority. Run coordinators in three zones, with fewer than half in each: `tidegate coordinator list` shows their zones. {?tables}These tables need three replicas in three zones, and the default write_quorum. Replicas move by themselves once each zone has a running participant with free space: `tidegate node list` shows the zones.",
+    "monitoring.md#tidegatezonelossstopsloads")
 PROBLEM(replicas_differed, WARNING, ALARM_MISMATCH, "TidegateReplicasDiffer",
     "Replicas of a tablet returned different rows in the last six hours. That means a bug or faulty memory.",
     "Keep the logs. Those of this coordinator name the tablet and the participants.",

@@ -20,6 +20,8 @@ struct node_facts {
     enum slow_cause slow;
     /* Coordinators only. */
     bool votes, is_lagging, has_wrong_clock, has_diverged;
+    /* Known even if the node is not online; see zone_risk.h. */
+    bool lacks_zone, is_critical_voter;
 };
 
 /* A table, transaction or job that has some defect. */
@@ -34,6 +36,7 @@ struct object_facts {
     bool is_at_txn_limit;    /* its database admits no further transaction */
     bool is_erasure_overdue; /* `detail` has the cause */
     bool loses_values;       /* in its Stream Loads; `detail` has their number */
+    bool needs_one_zone;     /* for its write quorum; `detail` names the zone */
     bool is_writer_overdue;
     /* A writer has declared it on the table `name`. `detail` is only for those who may read the rows. */
     bool is_incomplete;

@@ -79,6 +79,8 @@ static void judge_node(struct report *report, const struct node_facts *node, uin
            : coordinator != 0 ? PROBLEM_coordinator_down
                               : PROBLEM_participant_down,
            coordinator, participant);
+    add_if(report, node->lacks_zone || node->is_critical_voter, PROBLEM_zone_loss_stops_loads,
+           coordinator, participant);
     if (!node->is_online)
         return;
     add_if(report, node->is_full && (alarms & ALARM_STORE_FULL) == 0, PROBLEM_disk_full,
@@ -195,6 +197,7 @@ static void judge_object(struct report *report, const struct object_facts *objec
     /* With one participant, nothing can be done about it. */
     add_object_if(report, object->has_one_replica && report->facts->participant_count > 1,
                   PROBLEM_single_replica, object, NULL);
+    add_object_if(report, object->needs_one_zone, PROBLEM_zone_loss_stops_loads, object, NULL);
     add_object_if(report, object->unpublished_s > STATUS_UNPUBLISHED_S, PROBLEM_publish_stuck,
                   object, NULL);
     add_object_if(report, object->open_s > STATUS_OPEN_S, PROBLEM_transaction_stuck, object, NULL);
@@ -312,6 +315,8 @@ static const char *condition_of(const struct node_facts *node, enum problem_kind
         kind == PROBLEM_tables_unreadable || kind == PROBLEM_tables_without_quorum ||
         kind == PROBLEM_tables_under_replicated || kind == PROBLEM_recycle_bin_under_replicated;
 
+    if (kind == PROBLEM_zone_loss_stops_loads)
+        return node->lacks_zone ? "no_zone" : "critical_zone";
     return !node->is_online ? (node->is_reached ? "unreachable" : "down")
            : node->is_full  ? "full"
            : is_of_replicas ? "lagging"
@@ -407,6 +412,8 @@ static bool has_condition(const struct report *report, enum problem_kind kind,
         return are_replaceable;
     if (strcmp(condition, "irreplaceable") == 0)
         return count_participants_in(problem, &facts->irreplaceable) > 0;
+    if (strcmp(condition, "tables") == 0)
+        return problem->object_count > 0;
     return condition[0] == '\0' || count.matches > 0;
 }
 

@@ -12,6 +12,7 @@
 #include "common/base/check.h"
 #include "coordinator/leader/health/bucket_plan.h"
 #include "coordinator/leader/health/coordinator_verdict.h"
+#include "coordinator/leader/health/zone_risk.h"
 #include "coordinator/leader/job/export_planner.h"
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/leader/replica/repair_daemon.h"
@@ -207,6 +208,16 @@ static void add_verdicts(struct status_facts *facts, const struct peer_table *pe
     }
 }
 
+static void add_zone_risks(struct status_facts *facts, const struct zone_risk *risk)
+{
+    for (uint32_t i = 0; i < facts->coordinator_count; i++) {
+        facts->coordinators[i].lacks_zone = (risk->coordinators_without_zone >> i & 1) != 0;
+        facts->coordinators[i].is_critical_voter = (risk->critical_voters >> i & 1) != 0;
+    }
+    for (uint32_t i = 0; i < facts->participant_count; i++)
+        facts->participants[i].lacks_zone = node_set_has(&risk->participants_without_zone, i);
+}
+
 /* ---- Tables, transactions and jobs ---- */
 
 /* Copies the strings of the object. Each is about as small as its object in the state, so
@@ -259,8 +270,28 @@ static void collect_oversized(struct status_source *source, const struct catalog
     add_object(source, catalog, table->db, table, name, object);
 }
 
+/* Lists the table if one of its tablets needs a certain zone, with the first such zone. */
+static void collect_zone_risk(struct status_source *source, const struct catalog *catalog,
+                              const struct table *table, const struct zone_risk *risk)
+{
+    const char *zone = NULL;
+    char detail[NAME_BYTES + 64];
+
+    for (uint32_t i = 0; risk->uses_zones && zone == NULL && i < table->tablet_count; i++)
+        zone = zone_risk_of_tablet(risk, table->tablets[i]);
+    if (zone == NULL)
+        return;
+    (void)snprintf(detail, sizeof detail, "needs zone \"%s\"%s", zone,
+                   table->write_all          ? ", because write_quorum is all"
+                   : table->replication == 2 ? ", because replication_num is 2"
+                                             : "");
+    add_object(source, catalog, table->db, table, NULL,
+               (struct object_facts){.needs_one_zone = true, .detail = detail});
+}
+
 static void collect_tables(struct status_source *source, const struct state *state,
-                           const struct participant_sets *sets, uint64_t now_ms)
+                           const struct participant_sets *sets, const struct zone_risk *risk,
+                           uint64_t now_ms)
 {
     const struct catalog *catalog = &state->catalog;
     const struct health *health = source->context->health;
@@ -283,6 +314,7 @@ static void collect_tables(struct status_source *source, const struct state *sta
             if (object.has_one_replica || object.lacks_participants || object.is_overloaded ||
                 object.is_at_txn_limit || object.near_limits != 0 || has_defect(&object.health))
                 add_object(source, catalog, db->id, table, NULL, object);
+            collect_zone_risk(source, catalog, table, risk);
         }
     }
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
@@ -661,7 +693,9 @@ const struct status_facts *status_source_facts(struct status_source *source)
     const struct participant_sets sets =
         participant_sets_of(context->health, &state->participants, now_ms);
     const bool changed = collect_participants(source, &sets);
+    const struct zone_risk risk = zone_risk_of(state, context->peers);
     add_verdicts(facts, context->peers);
+    add_zone_risks(facts, &risk);
     if (!changed && now_ms < source->until_ms)
         return facts;
     clear_objects(source);
@@ -669,7 +703,7 @@ const struct status_facts *status_source_facts(struct status_source *source)
     facts->is_label_memory_full = backpressure_of_archive(state).refuse;
     facts->near_limits = limit_usage_of_cluster(
         state, state_bytes(state), context->options.state_memory_max, (uint64_t[LIMIT_KINDS]){0});
-    collect_tables(source, state, &sets, now_ms);
+    collect_tables(source, state, &sets, &risk, now_ms);
     collect_erasures(source, state, consensus->ops->elapsed_ms(consensus), now_ms);
     collect_freshness(source, &state->catalog, consensus->ops->elapsed_ms(consensus));
     collect_lost_values(source, &state->catalog, consensus->ops->elapsed_ms(consensus));

@@ -34,17 +34,20 @@ static const char *disk_name(const struct coordinator_health *health)
     return names[health->disk];
 }
 
+/* `peers` may be NULL. Every coordinator polls the others, so the leader need not send their zones. */
 static void print_coordinator(const struct msg_coordinator_reply *reply, uint32_t i,
-                              struct json_writer *out)
+                              const struct peer_table *peers, struct json_writer *out)
 {
     const struct coordinator_info *info = &reply->coordinators.list[i];
     const struct coordinator_health *health = &reply->health[i];
+    const char *zone = peers != NULL ? peer_table_zone(peers, info->id) : NULL;
 
     json_writer_object(out);
     json_member_uint(out, "id", info->id);
     json_member_str(out, "http", info->http);
     json_member_str(out, "rpc", info->rpc);
     json_member_str(out, "raft", info->raft);
+    json_member_str(out, "zone", zone != NULL ? zone : "");
     json_member_str(out, "standing", status_name(info));
     json_member_str(out, "role", role_name(health));
     json_member_bool(out, "alive", health->alive);
@@ -73,7 +76,7 @@ static void on_coordinators(struct api_request *request, const struct rpc_reply 
     json_member_uint(&out, "next_id", reply.coordinators.next_id);
     json_member_array(&out, "coordinators");
     for (uint32_t i = 0; i < reply.coordinators.count; i++)
-        print_coordinator(&reply, i, &out);
+        print_coordinator(&reply, i, request->frontend->link->dispatch->peer_status, &out);
     json_writer_array_end(&out);
     json_writer_object_end(&out);
     api_respond_json(request, &json);

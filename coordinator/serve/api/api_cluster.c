@@ -60,6 +60,7 @@ static void print_coordinator(const struct dispatch *dispatch, const struct stat
         json_member_bool(out, "disk_full", probe->status.disk != STATUS_DISK_OK);
         json_member_uint(out, "disk_free_bytes", probe->status.disk_free_bytes);
         json_member_str(out, "version", probe->status.program_version);
+        json_member_str(out, "zone", probe->status.zone);
         json_member_str(out, "verdict", verdict_of(dispatch, peer->id));
         json_member_uint(out, "sync_us", probe->status.vitals.sync_us);
         json_member_uint(out, "round_trip_us", probe->status.vitals.round_trip_us);

@@ -39,11 +39,12 @@ function disk({ alive, disk_full: isFull, disk_free_bytes: free, disk_total_byte
   return alive && [total > 0 && !isFull && h("meter", meter), `${bytes(free)} free`];
 }
 
+const address = (node) => [node.http, node.zone && muted(` · ${node.zone}`)];
 const version = (node) => node.version || (node.alive && muted("not reported"));
 
 const COLUMNS = {
   participant: [
-    ["Address", (node) => [node.http, node.zone && muted(` · ${node.zone}`)]],
+    ["Address", address],
     ["Status", participantStatus],
     ["Version", version],
     ["Replicas", (node) => count(node.tablets), "number"],
@@ -53,7 +54,7 @@ const COLUMNS = {
     ["Disk", disk, "number"],
   ],
   coordinator: [
-    ["Address", (node) => node.http],
+    ["Address", address],
     ["Status", liveness],
     ["Version", version],
     ["Role", (node) => node.alive && (node.leads ? badge("info", "Leader") : "Follower")],

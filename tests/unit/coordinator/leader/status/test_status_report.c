@@ -94,6 +94,12 @@ static void expect_problems_of_nodes(void)
     CASE(c[1].is_lagging = true, FINE " coordinator_lagging");
     CASE(c[1].has_wrong_clock = true, FINE " clock_skew");
     CASE(p[1].is_online = false, FINE " participant_down");
+    CASE((p[1].lacks_zone = true, p[1].is_online = false),
+         FINE " participant_down zone_loss_stops_loads");
+    assert_non_null(strstr(json, "\"id\":2,\"http\":\"\",\"condition\":\"no_zone\""));
+    assert_true(strstr(json, "Set the option zone") && !strstr(json, "three zones"));
+    CASE(c[1].is_critical_voter = true, FINE " zone_loss_stops_loads");
+    assert_true(strstr(json, "Run coordinators in") && !strstr(json, "Set the option zone"));
     CASE(f.log_is_old = true, "failing failing log_is_old");
     CASE(f.clock_is_behind_log = true, FINE " clock_behind_log");
     CASE(c[1].has_diverged = true, FINE " coordinator_diverged");
@@ -152,6 +158,8 @@ static void expect_problems_of_objects(void)
     CASE(o->lacks_participants = true, FINE " too_few_participants");
     CASE(o->has_one_replica = true, FINE " single_replica");
     CASE((o->has_one_replica = true, f.participant_count = 1), FINE);
+    CASE(o->needs_one_zone = true, FINE " zone_loss_stops_loads");
+    assert_true(strstr(json, "These tables need") && !strstr(json, "Run coordinators in"));
     CASE(o->unpublished_s = 61, "working partial publish_stuck");
     CASE(o->open_s = 1801, FINE " transaction_stuck");
     CASE(o->has_expired = true, FINE " precommit_expired");
