@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """GET /api/live and /api/ready, and the drain after SIGTERM."""
 
+import contextlib
 import itertools
 import os
 import random
@@ -18,9 +19,9 @@ LOAD = "/api/d/t/_stream_load"
 QUIET_S = 1  # DRAIN_QUIET_MS and HEALTH_REDIRECT_MS
 
 
-def draining_cluster(cluster, count):
+def draining_cluster(cluster, count, participants=None):
     options = ["drain_s=600"]
-    c = cluster(count, count, coordinator=options, participant=options)
+    c = cluster(count, participants or count, coordinator=options, participant=options)
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT", buckets=3)
     return c
@@ -152,15 +153,16 @@ def test_not_ready_while_a_transaction_lacks_it(cluster):
 class Writers:
     """Clients that choose a ready coordinator and never repeat a request."""
 
-    def __init__(self, c):
+    def __init__(self, c, auth=tide.AUTH):
         self.c = c
+        self.login = {"Authorization": auth}
         self.numbers = itertools.count()
         self.acknowledged = []
         self.stopping = False
 
     def upload(self, address, number, headers, pauses):
         """Sends the row after `pauses` empty lines. With Expect, a coordinator redirects."""
-        headers = {"Transfer-Encoding": "chunked", **headers}
+        headers = {"Transfer-Encoding": "chunked", **self.login, **headers}
         with tide.send(address, "PUT", LOAD, headers) as sock:
             if "Expect" in headers:
                 with sock.makefile("rb", buffering=0) as file:
@@ -195,8 +197,8 @@ class Writers:
         assert response.get("Status") == "Success", response
         time.sleep(0.3 if is_slow else 0.02)
         if two_phase:
-            txn = response["TxnId"]
-            response = self.send(lambda address: self.c.end_txn(txn, "commit", node=address))
+            commit = {"txn_id": str(response["TxnId"]), "txn_operation": "commit", **self.login}
+            response = self.send(lambda address: self.c.two_phase(commit, node=address))
             assert response.get("status") == "Success", response
         self.acknowledged.append(number)
 
@@ -204,35 +206,66 @@ class Writers:
         while not self.stopping:
             self.load(*kind)
 
+    @contextlib.contextmanager
+    def running(self):
+        """Runs every kind of load during the block. None may fail, be lost or be stored twice."""
+        c, kinds = self.c, list(itertools.product([False, True], repeat=3))
+        with ThreadPoolExecutor(len(kinds)) as pool:
+            writers = [pool.submit(self.run, kind) for kind in kinds]
+            try:
+                wait_until("loads run", lambda: len(self.acknowledged) > 20)
+                yield
+            finally:
+                self.stopping = True
+        for writer in writers:
+            writer.result()
+        c.wait_published()
+        assert sorted(int(row[0]) for row in c.scan("t")) == sorted(self.acknowledged)
+        assert {c.load_state(f"l{number}") for number in self.acknowledged} == {"VISIBLE"}
+
+
+def restart(node):
+    offset = node.log_size()
+    node.signal(signal.SIGTERM)
+    wait_stopped(node)
+    assert "drain done" in node.log(offset)
+    node.start(wait=False)
+    wait_until(f"{node} is ready", lambda: not node.why_unready())
+
 
 @pytest.mark.slow
 def test_rolling_restart_fails_no_load(cluster):
     c = draining_cluster(cluster, 3)
     c.wait_probes()
-    writers = Writers(c)
-    kinds = list(itertools.product([False, True], repeat=3))
 
     def roll(nodes):
         for node in nodes:
-            node.signal(signal.SIGTERM)
-            wait_stopped(node)
-            node.start(wait=False)
-            wait_until(f"{node} is ready", lambda node=node: not node.why_unready())
+            restart(node)
 
-    with ThreadPoolExecutor(len(kinds) + 2) as pool:
-        running = [pool.submit(writers.run, kind) for kind in kinds]
-        try:
-            wait_until("loads run", lambda: len(writers.acknowledged) > 20)
-            # Kubernetes updates both sets at once. The leader goes last, so it has to hand over.
-            leader = c.leader()
-            coordinators = sorted(c.coordinators, key=lambda node: node is leader)
-            list(pool.map(roll, [c.participants, coordinators]))
-            roll([c.leader()])  # a busy machine may have caused an election before its turn
-        finally:
-            writers.stopping = True
-    for writer in running:
-        writer.result()
+    with Writers(c).running(), ThreadPoolExecutor(2) as pool:
+        # Kubernetes updates both sets at once. The leader goes last, so it has to hand over.
+        leader = c.leader()
+        coordinators = sorted(c.coordinators, key=lambda node: node is leader)
+        list(pool.map(roll, [c.participants, coordinators]))
+        restart(c.leader())  # a busy machine may have caused an election before its turn
     assert any("leadership_handed_over" in node.log() for node in coordinators)
-    c.wait_published()
-    assert sorted(int(row[0]) for row in c.scan("t")) == sorted(writers.acknowledged)
-    assert {c.load_state(f"l{number}") for number in writers.acknowledged} == {"VISIBLE"}
+
+
+@pytest.mark.slow
+def test_restart_of_one_zone_at_a_time_fails_no_load(cluster):
+    c = draining_cluster(cluster, 3, participants=6)
+    zones = {name: c.nodes()[i::3] for i, name in enumerate("abc")}
+    c.restart_in_zones({node: name for name, nodes in zones.items() for node in nodes})
+    c.sql("DROP TABLE d.t FORCE")
+    c.create_table("t", "k INT", buckets=6)  # placed by zone
+    c.sql("CREATE USER loader IDENTIFIED BY 'password'")
+    c.sql("GRANT LOAD_PRIV ON d.t TO loader")
+    wait_until("there is no problem", lambda: c.status("/api/status")["status"] == "ok")
+
+    with Writers(c, tide.basic_auth("loader", "password")).running(), ThreadPoolExecutor(3) as pool:
+        for coordinator, *participants in zones.values():
+            if coordinator is c.coordinators[1]:
+                c.make_leader(coordinator)  # one zone has to hand over while its participants stop
+            list(pool.map(restart, [coordinator, *participants]))
+            problems = [problem["name"] for problem in c.status("/api/status")["problems"]]
+            assert "zone_loss_stops_loads" not in problems
