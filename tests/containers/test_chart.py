@@ -158,12 +158,13 @@ def release():
         yield c
 
 
-def render(*values, **kwargs):
-    return helm("template", "tidegate", CHART, *flags(*IMAGE, *values), **kwargs)
+def render(*values, files=(), **kwargs):
+    files = [f"--values={CHART / name}" for name in files]
+    return helm("template", "tidegate", CHART, *files, *flags(*IMAGE, *values), **kwargs)
 
 
-def objects(*values):
-    found = yaml.safe_load_all("---" + render(*values).split("---", 1)[1])
+def objects(*values, files=()):
+    found = yaml.safe_load_all("---" + render(*values, files=files).split("---", 1)[1])
     return {(item["kind"], item["metadata"]["name"]): item for item in found if item}
 
 
@@ -183,6 +184,8 @@ def objects(*values):
         ("image.repository=registry.test:5000/tidegate:1.0", "move that to image.tag"),
         ("tls.existingSecret=my-tls", "tls.enabled is false"),
         ("tls.hosts={db.test}", "tls.enabled is false"),
+        ("coordinator.options.zone=a", "zone"),
+        ("zones.minimum=3", "DoNotSchedule"),
         ("mirrors.shop.database=shop", "existingSecret"),
         ("mirrors.my_shop.existingSecret=s", "my_shop"),
         ("mirrors.shop.existingSecret=s,mirrors.shop.flags={--drop}", "by hand"),
@@ -230,6 +233,20 @@ def test_service_account_and_network_policies():
     assert "NetworkPolicy" not in render("networkPolicy.enabled=false")
 
 
+@pytest.mark.parametrize("role, replicas", [("coordinator", 3), ("participant", 6)])
+def test_three_zones(role, replicas):
+    found = objects(files=["three-zones.yaml"])
+    assert found.keys() == objects().keys()  # so an upgrade keeps the StatefulSets and their claims
+    assert not any(kind.startswith("Cluster") for kind, _ in found)
+    spec = found["StatefulSet", f"tidegate-{role}"]["spec"]
+    pod = spec["template"]["spec"]
+    assert spec["replicas"] == replicas
+    [spread] = pod["topologySpreadConstraints"]
+    assert (spread["whenUnsatisfiable"], spread["minDomains"]) == ("DoNotSchedule", 3)
+    label = {"fieldRef": {"fieldPath": f"metadata.labels['{kubernetes.ZONE}']"}}
+    assert {"name": "TIDEGATE_ZONE", "valueFrom": label} in pod["containers"][0]["env"]
+
+
 def test_optional_objects():
     helm("lint", "--strict", CHART, *flags(*IMAGE))
     found = objects(
@@ -274,6 +291,8 @@ def test_install(release):
     for role in ROLES:
         assert len({zone for name, zone in zones.items() if role in name}) == 3
     assert all(node["zone"] == zones[name] for name, node in c.nodes_by_pod().items())
+    for node in c.status("/api/cluster")["coordinators"]:
+        assert node["zone"] == zones[node["http"].split(".")[0]]
     host, port = tide.split_address(c.address("mysql"))
     with pymysql.connect(host=host, port=port, user="root", password=c.password) as connection:
         assert connection.cursor().execute("SHOW BACKENDS") == 3

@@ -58,8 +58,11 @@ zones:
   # Pods of one kind are spread evenly over the values of this label of the machines.
   topologyKey: topology.kubernetes.io/zone
   whenUnsatisfiable: ScheduleAnyway # or DoNotSchedule
-  # The source of the participants' `zone` option. label: the pod's label `topologyKey`, which
-  # Kubernetes 1.35 and later copy from its machine. node: the name of its machine.
+  # With DoNotSchedule, pods are spread as if there were at least this many zones. Those of a zone
+  # that has no machine yet wait for one. See three-zones.yaml.
+  minimum: 0
+  # The source of every node's `zone` option. label: the pod's label `topologyKey`; Kubernetes 1.35
+  # and later copy the default one from its machine. node: the name of its machine.
   from: label
 
 # These need the Prometheus Operator.

@@ -10,6 +10,9 @@ Refuses changes that would stop the cluster. It renders nothing. */}}
 {{- if and (not .Values.tls.enabled) (or .Values.tls.existingSecret .Values.tls.hosts) }}
   {{- fail "tls.existingSecret or tls.hosts is set, but tls.enabled is false, so nothing would be encrypted; set tls.enabled, or remove them" }}
 {{- end }}
+{{- if and .Values.zones.minimum (ne .Values.zones.whenUnsatisfiable "DoNotSchedule") }}
+  {{- fail "zones.minimum is set, but has no effect unless zones.whenUnsatisfiable is DoNotSchedule; set that, or remove zones.minimum" }}
+{{- end }}
 {{- if gt (len $name) 40 }}
   {{- fail (printf "the name %q is too long for the labels of its pods; use a release name that makes it at most 40 characters" $name) }}
 {{- end }}

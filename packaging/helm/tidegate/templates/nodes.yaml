@@ -117,6 +117,9 @@ spec:
         - topologyKey: {{ $.Values.zones.topologyKey }}
           whenUnsatisfiable: {{ $.Values.zones.whenUnsatisfiable }}
           maxSkew: 1
+          {{- with $.Values.zones.minimum }}
+          minDomains: {{ . }}
+          {{- end }}
           labelSelector: {{ toJson $term.labelSelector }}
       containers:
         - name: {{ $role }}
@@ -130,7 +133,6 @@ spec:
               value: $(POD_NAME).{{ $name }}-{{ $role }}.{{ $domain }}
             - name: TIDEGATE_COORDINATORS
               valueFrom: {configMapKeyRef: {name: {{ $name }}-coordinators, key: coordinators}}
-            {{- if eq $role "participant" }}
             - name: TIDEGATE_ZONE
               valueFrom:
                 fieldRef:
@@ -139,7 +141,6 @@ spec:
                   {{- else }}
                   fieldPath: metadata.labels['{{ $.Values.zones.topologyKey }}']
                   {{- end }}
-            {{- end }}
             {{- range $option, $value := $options }}
             {{- /* toJson prints a large number without an exponent. */}}
             - name: TIDEGATE_{{ upper $option }}

@@ -107,6 +107,7 @@ static void test_shipped_configs_are_valid(void **state)
 {
     static const char *const names[] = {"coordinator-1.conf", "coordinator-2.conf",
                                         "coordinator-3.conf", "single-coordinator.conf"};
+    static const char *const zones[] = {"zone-a", "zone-b", "zone-c", ""};
 
     (void)state;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
@@ -119,6 +120,7 @@ static void test_shipped_configs_are_valid(void **state)
             coordinator_options_check(&options, &msg) != 0)
             fail_msg("%s: %s", names[i], msg.text);
         assert_true(options.bootstrap);
+        assert_string_equal(options.zone, zones[i]);
     }
 }
 

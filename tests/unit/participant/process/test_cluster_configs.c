@@ -34,6 +34,7 @@ static void test_shipped_configs_are_valid(void **state)
 {
     static const char *const names[] = {"participant-1.conf", "participant-2.conf",
                                         "participant-3.conf", "single-participant.conf"};
+    static const char *const zones[] = {"zone-a", "zone-b", "zone-c", ""};
 
     (void)state;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
@@ -45,6 +46,7 @@ static void test_shipped_configs_are_valid(void **state)
                              config_path(names[i]), &options, &msg) != 0 ||
             participant_options_check(&options, &msg) != 0)
             fail_msg("%s: %s", names[i], msg.text);
+        assert_string_equal(options.zone, zones[i]);
     }
 }
 
