@@ -2,6 +2,7 @@
 /* Replica selection and failover for one tablet. */
 #include "participant/read/tablet_source.h"
 
+#include <limits.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -31,26 +32,38 @@ static void mark_unresponsive(struct unresponsive_nodes *unresponsive, node_id n
         unresponsive->nodes[unresponsive->count++] = node;
 }
 
-/* Prefers the local replica, then the first one that is neither slow nor unresponsive. */
-static uint8_t first_replica(const struct tablet_source *source)
+/* Lower is better. Health comes first, and then the failure domain of this node. */
+static unsigned peer_cost(const struct tablet_source *source, node_id node)
 {
-    node_id self = atomic_load(&source->context->identity->node);
-    int slow = -1;
+    const struct peer_state peer = peer_monitor_state(source->context->monitor, node);
+    const bool is_silent = peer.is_unresponsive || is_unresponsive(source->unresponsive, node);
+    const unsigned rank = is_silent ? 2 : peer.is_slow ? 1 : 0;
+
+    return 2 * rank + !peer.shares_domain;
+}
+
+/* Returns the replica of this node, or else the first one of the lowest cost. `choices` has a bit for
+ * each index in tablet->replicas that may be returned. */
+static uint8_t best_replica(const struct tablet_source *source, unsigned choices)
+{
+    const node_id self = atomic_load(&source->context->identity->node);
+    unsigned best_cost = UINT_MAX;
+    uint8_t best = 0;
 
     for (uint8_t i = 0; i < source->tablet->ready; i++)
-        if (source->tablet->replicas[i] == self)
+        if ((choices >> i & 1) != 0 && source->tablet->replicas[i] == self)
             return i;
     for (uint8_t i = 0; i < source->tablet->ready; i++) {
-        const node_id node = source->tablet->replicas[i];
-        const struct peer_state peer = peer_monitor_state(source->context->monitor, node);
-
-        if (peer.is_unresponsive || is_unresponsive(source->unresponsive, node))
+        if ((choices >> i & 1) == 0)
             continue;
-        if (!peer.is_slow)
-            return i;
-        slow = i;
+        const unsigned cost = peer_cost(source, source->tablet->replicas[i]);
+
+        if (cost < best_cost) {
+            best_cost = cost;
+            best = i;
+        }
     }
-    return slow < 0 ? 0 : (uint8_t)slow;
+    return best;
 }
 
 /* Adds to the message what a precommitted transaction would do to the tablet. On entry, source->done says
@@ -333,15 +346,15 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
         return tg_fail(msg, TG_UNREACHABLE,
                        "tablet %lu has no up-to-date replica; see tidegate status",
                        source->tablet->tablet);
+    const unsigned all = (1u << source->tablet->ready) - 1;
     if (!source->begun)
-        source->replica = first_replica(source);
+        source->replica = best_replica(source, all);
     source->begun = true;
     /* A replica that was left for being unresponsive is waited for once all others have failed. */
-    for (unsigned tried = 0, left = 0; tried < source->tablet->ready || left != 0; tried++) {
-        while (tried >= source->tablet->ready && (left >> source->replica & 1) == 0)
-            source->replica = (uint8_t)((source->replica + 1) % source->tablet->ready);
+    for (unsigned untried = all, left = 0; untried != 0 || left != 0;) {
+        untried &= ~(1u << source->replica);
         left &= ~(1u << source->replica);
-        source->has_alternative = tried + 1 < source->tablet->ready;
+        source->has_alternative = untried != 0;
         node = source->tablet->replicas[source->replica];
         if (node != self && source->context->peers == NULL)
             return TG_UNREACHABLE;
@@ -372,7 +385,7 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
         if (source->has_alternative && (err == TG_TIMEOUT || err == TG_UNREACHABLE) &&
             peer_monitor_state(source->context->monitor, node).is_unresponsive)
             left |= 1u << source->replica;
-        source->replica = (uint8_t)((source->replica + 1) % source->tablet->ready);
+        source->replica = best_replica(source, untried != 0 ? untried : left != 0 ? left : all);
     }
     if (is_expired) /* whatever the others said, a retry cannot succeed */
         return tg_fail_with(msg, TG_EXPIRED, &expired);

@@ -16,6 +16,8 @@
 #include "common/base/random.h"
 #include "common/base/thread_pool.h"
 #include "common/catalog/row_key.h"
+#include "participant/link/peer_monitor.h"
+#include "participant/read/tablet_source.h"
 #include "tests/lib/read_node.h"
 
 enum { KEYS = 50, HISTORY = 14, TEXTS = HISTORY * KEYS };
@@ -491,6 +493,61 @@ static void test_unreachable_node_failover(void **state)
     buf_close(&expected);
 }
 
+/* Returns the participant that serves a tablet with replicas on 7, 1 and 2 to a node that has none.
+ * Participant 7 cannot be reached. */
+static node_id serving_peer(struct fixture *f, struct peer_state seven, struct peer_state one,
+                            struct peer_state two)
+{
+    static struct peer_monitor monitor = {.lock = PTHREAD_MUTEX_INITIALIZER, .count = 3};
+    struct node_identity identity = {.node = 9};
+    struct table_reader_context context = f->nodes[0].context;
+    struct unresponsive_nodes unresponsive = {0};
+    struct msg_read_point_reply point;
+    struct tablet_source source;
+    struct vector keys;
+    uint32_t rows;
+
+    monitor.peers[0] = (struct monitored_peer){.verdict.node = 1, .state = one};
+    monitor.peers[1] = (struct monitored_peer){.verdict.node = 2, .state = two};
+    monitor.peers[2] = (struct monitored_peer){.verdict.node = 7, .state = seven};
+    context.monitor = &monitor;
+    context.identity = &identity;
+    read_table_point(&f->table, 1, 0, &point);
+    struct read_point_tablet *tablet = &point.tablets[read_table_bucket(&f->table, 1)];
+    memcpy(tablet->replicas, (node_id[]){7, 1, 2}, 3 * sizeof(node_id));
+    tablet->ready = tablet->replica_count = 3;
+    const struct schema_column *key = &f->table.schema.columns[0];
+    vector_init(&keys, key->type);
+    assert_int_equal(tablet_source_open(&source, &context, &(struct table_read){.point = &point},
+                                        tablet, &key->id, 1, &unresponsive),
+                     0);
+    assert_int_equal(tablet_source_next(&source, 10, &keys, NULL, &rows, &(struct tg_errmsg){0}),
+                     0);
+    assert_int_equal(rows, 1);
+    const node_id node = tablet->replicas[source.replica];
+    tablet_source_close(&source);
+    vector_close(&keys);
+    msg_read_point_reply_close(&point);
+    return node;
+}
+
+static void test_own_domain_is_preferred_among_equally_healthy_peers(void **state)
+{
+    struct fixture *f = *state;
+    const struct peer_state near = {.shares_domain = true}, far = {0};
+    const struct peer_state slow_near = {.shares_domain = true, .is_slow = true};
+    const struct peer_state silent_near = {.shares_domain = true, .is_unresponsive = true};
+    const struct peer_state slow_far = {.is_slow = true};
+
+    read_table_load(&f->table, &(struct made_row){1, "a", 0}, 1, 1, 3);
+    assert_int_equal(serving_peer(f, far, far, near), 2);
+    assert_int_equal(serving_peer(f, near, far, near), 2); /* also after a failure */
+    assert_int_equal(serving_peer(f, near, near, near), 1);
+    assert_int_equal(serving_peer(f, near, slow_near, far), 2);
+    assert_int_equal(serving_peer(f, near, slow_far, slow_near), 2);
+    assert_int_equal(serving_peer(f, near, silent_near, slow_far), 2);
+}
+
 static void test_local_corruption_failover(void **state)
 {
     struct fixture *f = *state;
@@ -740,6 +797,7 @@ int main(void)
         TEST(test_read_waits_for_unpublished_version),
         TEST(test_waiting_read_gives_up_its_thread),
         TEST(test_unreachable_node_failover),
+        TEST(test_own_domain_is_preferred_among_equally_healthy_peers),
         TEST(test_local_corruption_failover),
         TEST(test_all_replicas_corrupt),
         TEST(test_failover_mid_read),
