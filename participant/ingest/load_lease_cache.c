@@ -68,12 +68,23 @@ static struct leased_table *find(struct load_lease_cache *cache, const char *db,
     return NULL;
 }
 
-/* Returns NULL if all entries are in use. Replacing one that is would let none count far enough. */
+/* Every table keeps its entry for a second, or none would count far enough. Only one with enough loads
+ * for a lease keeps it longer, so that many tables with a load now and then do not fill the cache. */
+static bool is_in_use(const struct leased_table *t, uint64_t now_ms)
+{
+    if (t->cache == NULL)
+        return false;
+    const bool is_frequent = MAX(t->loads, t->loads_before) >= t->cache->loads_min;
+
+    return t->asking || now_ms < t->second_ms + (is_frequent ? 2 * SECOND_MS : SECOND_MS);
+}
+
+/* Returns NULL if all entries are in use. */
 static struct leased_table *add(struct load_lease_cache *cache, const char *db, const char *table,
                                 uint64_t now_ms)
 {
     for (struct leased_table *t = cache->tables; t < cache->tables + LOAD_LEASE_CACHE_TABLES; t++) {
-        if (t->cache != NULL && (t->asking || now_ms < t->second_ms + 2 * SECOND_MS))
+        if (is_in_use(t, now_ms))
             continue;
         drop_all(t);
         *t = (struct leased_table){.cache = cache, .second_ms = now_ms};

@@ -63,7 +63,7 @@ const struct config_option participant_option_table[] = {
 
     NUMBER(loads_max, 1, 8000, "1024", "Maximum concurrent loads; further ones are rejected.",
            "Loads"),
-    NUMBER(load_lease_rate, 0, 1000000, "16",
+    NUMBER(load_lease_rate, 0, 1000000, "4",
            "Small loads per second into a table from which they skip their begin; 0 disables that.",
            NULL),
     BYTES(load_memory_bytes, 16ull << 20, 64 * GIB, "128m",

@@ -414,6 +414,27 @@ static void test_only_frequent_loads_take_a_lease(void **state)
     teardown(&f);
 }
 
+/* The other tables each get a load every 1.5 seconds. */
+static void test_rarely_loaded_tables_do_not_fill_the_lease_cache(void **state)
+{
+    struct fixture f;
+    bool is_leased = false;
+    (void)state;
+    setup_leases(&f);
+    for (unsigned tick = 0; tick < 30; tick++) {
+        for (unsigned i = 0; tick % 15 == 0 && i < LOAD_LEASE_CACHE_TABLES; i++) {
+            char table[16];
+
+            snprintf(table, sizeof table, "rare%u", i);
+            load_lease_cache_count(&f.leases, "other", table);
+        }
+        is_leased = load_row(&f);
+        fake_clock_advance_ms(&f.clock, 100);
+    }
+    assert_true(is_leased);
+    teardown(&f);
+}
+
 static void test_lease_changes_no_response(void **state)
 {
     static const struct {
@@ -541,6 +562,7 @@ int main(void)
         cmocka_unit_test(test_loop_awaits_the_seals),
         cmocka_unit_test(test_small_load_waits_for_its_turn),
         cmocka_unit_test(test_only_frequent_loads_take_a_lease),
+        cmocka_unit_test(test_rarely_loaded_tables_do_not_fill_the_lease_cache),
         cmocka_unit_test(test_lease_changes_no_response),
         cmocka_unit_test(test_refused_load_starts_over_only_once_cancelled),
         cmocka_unit_test(test_slow_load_does_not_outlive_its_lease),
