@@ -4,11 +4,11 @@
 #ifndef TG_PARTICIPANT_INGEST_SMALL_LOAD_H
 #define TG_PARTICIPANT_INGEST_SMALL_LOAD_H
 
+#include "common/proto/load_size.h"
 #include "common/proto/msg_txn.h"
 #include "formats/text/load_options.h"
 
 enum {
-    SMALL_LOAD_BODY_BYTES = 16 * 1024,
     SMALL_LOAD_COLUMNS = 256,           /* of the table, and of the header `columns` */
     SMALL_LOAD_PLAN_ENTRIES = 1024,     /* tablets and partition ranges */
     SMALL_LOAD_ROWS = 2048,             /* lines and objects, valid or not */

@@ -28,14 +28,12 @@
 static void put_stream_load(void *ctx, struct http_exchange *exchange,
                             const struct http_params *params)
 {
-    (void)params;
-    api_forward_stream_load(api_request_open(ctx, exchange));
+    api_forward_stream_load(api_request_open(ctx, exchange), params);
 }
 
 static void post_load(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    (void)params;
-    api_forward_load(api_request_open(ctx, exchange));
+    api_forward_load(api_request_open(ctx, exchange), params);
 }
 
 static void put_2pc(void *ctx, struct http_exchange *exchange, const struct http_params *params)

@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/checksum.h"
 #include "common/http/http_relay.h"
+#include "common/proto/load_size.h"
 
 struct forward {
     struct backend_wait wait; /* must be first */
@@ -116,24 +118,31 @@ static void relay(struct api_request *request, struct http_relay_options *option
 /* A participant counts as alive until its lease expires, so the next ones are fallbacks. */
 static void relay_to_any(struct api_request *request, const struct backend *first)
 {
-    const struct msg_backends_reply *all = &request->frontend->backends.backends;
-    struct http_relay_options options = {.server_count = 1};
+    const struct backend *order[HTTP_RELAY_SERVERS_MAX];
+    struct http_relay_options options = {0};
 
-    memcpy(options.servers[0], first->http, ADDRESS_BYTES);
-    for (unsigned rank = RANK_SERVING; rank != RANK_DEAD; rank++)
-        for (size_t i = 1; i < all->count && options.server_count < HTTP_RELAY_SERVERS_MAX; i++) {
-            const struct backend *backend =
-                &all->list[((size_t)(first - all->list) + i) % all->count];
-
-            if (backend_rank(backend) == rank)
-                memcpy(options.servers[options.server_count++], backend->http, ADDRESS_BYTES);
-        }
+    options.server_count =
+        backend_list_fallbacks(&request->frontend->backends, first, order, HTTP_RELAY_SERVERS_MAX);
+    for (unsigned i = 0; i < options.server_count; i++)
+        memcpy(options.servers[i], order[i]->http, ADDRESS_BYTES);
     relay(request, &options);
+}
+
+/* Whether the request makes its participant count as busier. Large loads are spread evenly anyway, and
+ * a read of a change feed with wait_ms is idle most of the time. */
+static bool is_counted(const struct backend_wait *wait, const struct api_request *request)
+{
+    char value[8];
+
+    return wait->request.policy != BACKEND_ANY_ZONE &&
+           http_request_query(http_exchange_request(request->exchange), "wait_ms", 0, value,
+                              sizeof value) == TG_NOT_FOUND;
 }
 
 static void chosen(struct backend_wait *wait, const struct backend *backend)
 {
     struct api_request *request = ((struct forward *)wait)->request;
+    struct backend_list *backends = &request->frontend->backends;
 
     if (request->exchange == NULL) {
         /* The client has disconnected. */
@@ -141,45 +150,78 @@ static void chosen(struct backend_wait *wait, const struct backend *backend)
         respond_unavailable(request, "no participant is alive");
     } else if (!request->frontend->options.relay_all &&
                needs_redirect(http_exchange_request(request->exchange))) {
+        if (is_counted(wait, request))
+            backend_list_count_redirect(backends, backend->node);
         redirect(request, backend);
     } else if (http_exchange_request(request->exchange)->framing == HTTP_BODY_BOTH) {
         api_respond_status(request, 400, "request has both Content-Length and Transfer-Encoding");
     } else {
+        if (is_counted(wait, request))
+            request->running = backend_list_begin(backends, backend->node);
         relay_to_any(request, backend);
     }
     api_request_unref(request);
     free(wait);
 }
 
-static void start(struct api_request *request)
+static void start(struct api_request *request, struct backend_wait wait)
 {
     struct forward *forward = tg_must_calloc(1, sizeof *forward);
 
+    forward->wait = wait;
     forward->wait.chosen = chosen;
     forward->request = request;
     api_request_ref(request);
     backend_list_choose(&request->frontend->backends, &forward->wait);
 }
 
-void api_forward_load(struct api_request *request)
+/* Returns the hash of a load's table and label, or 0 if it has no label. */
+static uint64_t hash_label(const struct http_request *http, uint64_t table_hash)
 {
-    request->forward = FORWARD_LOAD;
-    start(request);
+    const char *label = http_request_header(http, "label");
+    char parameter[HTTP_PARAM_BYTES];
+
+    if (label == NULL && http_request_query(http, "label", 0, parameter, sizeof parameter) == 0)
+        label = parameter;
+    if (label == NULL || label[0] == '\0')
+        return 0;
+    return checksum64_named(&table_hash, sizeof table_hash, label, strlen(label));
 }
 
-void api_forward_stream_load(struct api_request *request)
+static void start_load(struct api_request *request, const struct http_params *params)
+{
+    const struct http_request *http = http_exchange_request(request->exchange);
+    const char *db = http_param(params, "{db}"), *table = http_param(params, "{table}");
+    const bool is_small = http->framing == HTTP_BODY_LENGTH && http->content_length > 0 &&
+                          http->content_length <= SMALL_LOAD_BODY_BYTES;
+    struct backend_wait wait = {.request.policy = is_small ? BACKEND_BY_TABLE : BACKEND_ANY_ZONE};
+
+    if (is_small) {
+        wait.request.table_hash = checksum64_named(db, strlen(db), table, strlen(table));
+        wait.label_hash = hash_label(http, wait.request.table_hash);
+    }
+    start(request, wait);
+}
+
+void api_forward_load(struct api_request *request, const struct http_params *params)
+{
+    request->forward = FORWARD_LOAD;
+    start_load(request, params);
+}
+
+void api_forward_stream_load(struct api_request *request, const struct http_params *params)
 {
     request->forward = FORWARD_STREAM_LOAD;
     if (request->frontend->options.strict_expect &&
         !http_exchange_request(request->exchange)->has_expect)
         api_respond_load_error(request, "There is no 100-continue header");
     else
-        start(request);
+        start_load(request, params);
 }
 
 void api_forward_read(struct api_request *request)
 {
-    start(request);
+    start(request, (struct backend_wait){.request.policy = BACKEND_OWN_ZONE});
 }
 
 void api_forward_error_log(void *ctx, struct http_exchange *exchange,

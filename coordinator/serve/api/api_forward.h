@@ -6,8 +6,8 @@
 
 #include "coordinator/serve/api/api_request.h"
 
-void api_forward_stream_load(struct api_request *request);
-void api_forward_load(struct api_request *request);
+void api_forward_stream_load(struct api_request *request, const struct http_params *params);
+void api_forward_load(struct api_request *request, const struct http_params *params);
 void api_forward_read(struct api_request *request);
 /* The ErrorURL of a relayed load. Public, because the file name cannot be guessed. */
 void api_forward_error_log(void *ctx, struct http_exchange *exchange,

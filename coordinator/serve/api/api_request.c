@@ -32,6 +32,7 @@ void api_request_closed(void *data)
     struct api_request *request = data;
 
     request->exchange = NULL;
+    backend_list_end(&request->running);
     api_request_unref(request);
 }
 

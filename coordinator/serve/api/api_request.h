@@ -30,6 +30,7 @@ struct api_request {
     void (*body_done)(struct api_request *request);
     api_reply_handler *on_reply;
     enum { FORWARD_READ, FORWARD_STREAM_LOAD, FORWARD_LOAD } forward;
+    uint32_t *running;            /* of a relayed request: from backend_list_begin, or NULL */
     int cause;                    /* of the error to respond with, or 0 */
     bool alive_only;              /* for /api/backends */
     struct msg_query operation;   /* owns nothing */

@@ -5,12 +5,15 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
+
 enum {
     REFRESH_TIMEOUT_MS = 2000, /* then the stale list is used */
     OVERDUE_MS = 100,          /* replaces that wait if the last refresh ended within RECENT_MS */
     RECENT_MS = 2 * HEALTH_LIST_CACHE_MS,
     WAITING_MAX = 8192,
-    LATE_ROUNDS_MIN = 2
+    LATE_ROUNDS_MIN = 2,
+    REDIRECT_MS = 10 /* about as long as a small load takes */
 };
 
 void backend_list_init(struct backend_list *list, struct leader_link *link)
@@ -42,18 +45,57 @@ static unsigned rank_from_here(const struct backend_list *list, const struct bac
     return is_bad ? MAX(backend_rank(backend), (unsigned)RANK_SLOW) : backend_rank(backend);
 }
 
-static const struct backend *next_alive(struct backend_list *list)
+static bool are_redirects_recent(const struct backend_list *list)
 {
-    for (unsigned rank = RANK_SERVING; rank != RANK_DEAD; rank++)
-        for (uint32_t i = 0; i < list->backends.count; i++) {
-            const struct backend *backend =
-                &list->backends.list[list->next++ % list->backends.count];
+    return loop_now_ms(list->link->loop) < list->redirected_ms + REDIRECT_MS;
+}
 
-            list->next %= list->backends.count;
-            if (rank_from_here(list, backend) == rank)
-                return backend;
-        }
-    return NULL;
+/* Fills a candidate for each entry of the list. The zones come from this node's state; a participant that
+ * is not there yet counts as one without a zone. */
+static void list_candidates(const struct backend_list *list, bool needs_zones,
+                            struct backend_candidate *candidates)
+{
+    const struct consensus *consensus = list->link->dispatch->consensus;
+    const bool counts_redirects = are_redirects_recent(list);
+
+    for (uint32_t i = 0; i < list->backends.count; i++) {
+        const struct backend *backend = &list->backends.list[i];
+        const struct participant_info *info =
+            needs_zones
+                ? participants_find(&consensus_state(consensus)->participants, backend->node)
+                : NULL;
+        const uint32_t at = backend->node % NODES_MAX;
+
+        candidates[i] = (struct backend_candidate){
+            .node = backend->node,
+            .rank = rank_from_here(list, backend),
+            .zone = info != NULL ? info->zone : "",
+            .running = list->running[at] + (counts_redirects ? list->redirected[at] : 0)};
+    }
+}
+
+static const struct backend *choose(struct backend_list *list, struct backend_wait *wait)
+{
+    struct backend_request *request = &wait->request;
+    struct routed_label *routed =
+        wait->label_hash != 0 ? &list->labels[wait->label_hash % BACKEND_LABEL_SLOTS] : NULL;
+    const uint32_t label = (uint32_t)(wait->label_hash >> 32);
+    uint32_t *turn = &list->turns[request->policy];
+    struct backend_candidate candidates[NODES_MAX];
+
+    if (routed != NULL && routed->hash == label)
+        request->failed = routed->node;
+    list_candidates(list, request->policy != BACKEND_ANY_ZONE, candidates);
+    const int at = backend_choose(candidates, list->backends.count, request,
+                                  list->link->dispatch->zone, *turn);
+    if (at < 0)
+        return NULL;
+    /* Retries would otherwise all start at the participant of the table's latest load. */
+    if (request->policy != BACKEND_BY_TABLE || request->failed != 0)
+        *turn = (uint32_t)at + 1;
+    if (routed != NULL)
+        *routed = (struct routed_label){.hash = label, .node = candidates[at].node};
+    return &list->backends.list[at];
 }
 
 static void release_waiting(struct backend_list *list)
@@ -65,7 +107,7 @@ static void release_waiting(struct backend_list *list)
     while (waiting != NULL) {
         struct backend_wait *next = waiting->next;
 
-        waiting->chosen(waiting, next_alive(list));
+        waiting->chosen(waiting, choose(list, waiting));
         waiting = next;
     }
 }
@@ -128,13 +170,57 @@ static bool update_locally(struct backend_list *list)
 void backend_list_choose(struct backend_list *list, struct backend_wait *wait)
 {
     if (update_locally(list) || list->is_overdue || list->waiting_count == WAITING_MAX) {
-        wait->chosen(wait, next_alive(list));
+        wait->chosen(wait, choose(list, wait));
         return;
     }
     wait->next = list->waiting;
     list->waiting = wait;
     list->waiting_count++;
     refresh(list);
+}
+
+unsigned backend_list_fallbacks(const struct backend_list *list, const struct backend *first,
+                                const struct backend **order, unsigned max)
+{
+    struct backend_candidate candidates[NODES_MAX];
+    int at = (int)(first - list->backends.list);
+    unsigned count = 0;
+
+    list_candidates(list, true, candidates);
+    while (at >= 0 && count < max) {
+        const struct backend_request retry = {.failed = candidates[at].node};
+
+        order[count++] = &list->backends.list[at];
+        candidates[at].rank = RANK_DEAD;
+        at = backend_choose(candidates, list->backends.count, &retry, "", (uint32_t)at);
+    }
+    return count;
+}
+
+uint32_t *backend_list_begin(struct backend_list *list, node_id node)
+{
+    uint32_t *running = &list->running[node % NODES_MAX];
+
+    (*running)++;
+    return running;
+}
+
+void backend_list_end(uint32_t **running)
+{
+    if (*running == NULL)
+        return;
+    TG_CHECK(**running > 0);
+    (**running)--;
+    *running = NULL;
+}
+
+void backend_list_count_redirect(struct backend_list *list, node_id node)
+{
+    if (!are_redirects_recent(list)) {
+        memset(list->redirected, 0, sizeof list->redirected);
+        list->redirected_ms = loop_now_ms(list->link->loop);
+    }
+    list->redirected[node % NODES_MAX]++;
 }
 
 bool backend_list_is_dead(struct backend_list *list, const char *http)

@@ -53,6 +53,7 @@ struct sql_call {
 
     /* On a participant. */
     struct backend backend;
+    uint32_t *running;        /* from backend_list_begin, or NULL */
     struct loop_timer *check; /* for the participant's silence; may be NULL */
     unsigned tried;
     enum cursor_state cursor;
@@ -91,6 +92,7 @@ static void finish(struct sql_call *call, struct sql_outcome outcome)
     outcome.transaction = &call->open.session.transaction;
     outcome.reads_tables = call->is_select && call->result == DELIVERING && call->tried > 0;
     process_remove(&call->process);
+    backend_list_end(&call->running);
     if (!is_canceled(call))
         call->receiver.done(call->receiver.data, &outcome);
     for (uint32_t i = 0; i < call->result_set_count; i++)
@@ -347,6 +349,8 @@ static void on_participant_error(struct sql_call *call, int err, const char *mes
         call->tried < PARTICIPANTS_TRIED_MAX) {
         if (may_have_run)
             call->result = SECOND_RUN;
+        backend_list_end(&call->running);
+        call->wait.request.failed = call->backend.node;
         backend_list_choose(&call->frontend->backends, &call->wait);
         return;
     }
@@ -475,6 +479,7 @@ static void on_backend(struct backend_wait *wait, const struct backend *backend)
     struct loop *loop = call->frontend->link->loop;
     uuid_generate(call->frontend->random, call->open.id);
     call->tried++;
+    call->running = backend_list_begin(&call->frontend->backends, call->backend.node);
     if (call->check == NULL && !is_bound_to_participant(call)) {
         call->check = loop_timer_open(loop, check_participant, call);
         loop_timer_start(call->check, BACKEND_CHECK_MS, BACKEND_CHECK_MS);
@@ -844,6 +849,7 @@ struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_sess
     struct buf copy = BUF_INIT;
 
     call->wait.chosen = on_backend;
+    call->wait.request.policy = BACKEND_OWN_ZONE; /* an INSERT cannot use a load lease */
     call->frontend = frontend;
     call->memory = frontend->options.memory;
     call->receiver = *receiver;
@@ -899,6 +905,7 @@ void sql_call_cancel(struct sql_call *call)
 
     atomic_store(&call->canceled, true);
     process_remove(&call->process);
+    backend_list_end(&call->running);
     if (call->check != NULL)
         loop_timer_stop(call->check);
     close_cursor(call);

@@ -261,10 +261,36 @@ static void test_load_redirect(void **state)
     assert_string_equal(location, "http://root:p%40s%3As%2Fw%25rd%231@127.0.0.1:8040"
                                   "/api/d/t%C3%A4/_stream_load?");
     assert_int_equal(f->reply.body.len, 0);
-    send_request(f, "PUT", "/api/d/t/_stream_load?x=1", "Expect: 100-continue\r\n", "1\n2\n");
+    send_request(f, "PUT", "/api/d/t/_stream_load?x=1", "Expect: 100-continue\r\n", NULL);
     assert_int_equal(f->reply.status, 307);
     assert_int_equal(http_reply_header(&f->reply, "Location", location, sizeof location), 0);
     assert_non_null(strstr(location, "@127.0.0.1:8041/api/d/t/_stream_load?x=1")); /* round-robin */
+}
+
+static unsigned long redirect_port(struct fixture *f, const char *query, const char *header)
+{
+    char path[64], headers[64], location[512];
+
+    snprintf(path, sizeof path, "/api/d/t/_stream_load?%s", query);
+    snprintf(headers, sizeof headers, "Expect: 100-continue\r\n%s", header);
+    send_request(f, "PUT", path, headers, "1\n");
+    assert_int_equal(http_reply_header(&f->reply, "Location", location, sizeof location), 0);
+    return strtoul(strrchr(location, ':') + 1, NULL, 10);
+}
+
+/* The first participant gets fewer than BACKEND_SURPLUS_MAX loads, so none spills over. */
+static void test_small_loads_stay_on_a_participant_unless_retried(void **state)
+{
+    struct fixture *f = *state;
+    const unsigned long first = redirect_port(f, "", "label: a\r\n");
+
+    assert_int_equal(redirect_port(f, "", ""), first);
+    assert_int_equal(redirect_port(f, "label=b", ""), first);
+    assert_int_not_equal(redirect_port(f, "label=b", ""), first);
+    const unsigned long second = redirect_port(f, "", "label: a\r\n");
+    const unsigned long third = redirect_port(f, "", "label: a\r\n");
+    assert_int_not_equal(second, first);
+    assert_int_not_equal(third, second);
 }
 
 static void register_second(struct loop_call *call)
@@ -428,6 +454,7 @@ int main(void)
         TEST(test_statement_body),
         TEST(test_authentication),
         TEST(test_load_redirect),
+        TEST(test_small_loads_stay_on_a_participant_unless_retried),
         TEST(test_load_avoids_starting_participants),
         cmocka_unit_test_setup_teardown(test_strict_expect, setup_strict, teardown),
         TEST(test_redirect_skips_dead_nodes),
