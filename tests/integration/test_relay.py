@@ -181,12 +181,14 @@ def test_stalled_participant_stops_the_upload(cluster):
 
 def test_dead_participants_are_skipped(cluster):
     c = start(cluster, 3)
-    c.participants[0].kill()
+    c.load_ok("t", b"1\ta\n")
+    c.wait_equal_tablets()
+    dead = c.busiest_loader()
+    dead.kill()
     for _ in c.participants:
-        assert c.scan("t") == []
-    for _ in c.participants:
-        c.load_ok("t", b"1\ta\n")
-    for node in c.participants[1:]:
+        assert c.scan("t") == [["1", "a"]]
+    c.load_ok("t", b"1\ta\n")
+    for node in set(c.participants) - {dead}:
         node.kill()
     assert request(c.address(), "GET", "/api/d/t/_scan").status == 503
     assert c.load("t", b"1\ta\n")["msg"].startswith("No backend load available.")

@@ -138,15 +138,14 @@ def test_a_restart_fails_no_load(cluster):
 def test_a_frozen_participant_gets_no_load(cluster):
     """Its kernel accepts what is sent, as it accepts a new connection. That one fails in the handshake."""
     c = start(cluster, 3, env=KEEP_IDLE, tls=True)
-    for _ in c.participants:
-        c.load_ok("t", ROW)
-    assert connections_to(c.participants[0])
-    c.participants[0].signal(signal.SIGSTOP)
+    c.load_ok("t", ROW)
+    node = c.busiest_loader()
+    assert connections_to(node)
+    node.signal(signal.SIGSTOP)
     try:
-        for _ in c.participants:
-            c.load_ok("t", ROW)
+        c.load_ok("t", ROW)
     finally:
-        c.participants[0].signal(signal.SIGCONT)
+        node.signal(signal.SIGCONT)
 
 
 # ---- with a server that the test plays ----

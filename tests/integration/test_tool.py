@@ -193,9 +193,12 @@ def test_unreachable_nodes_are_skipped(cluster, tmp_path):
     file.write_text("2024-03-01 20:00:00\n")
     unused = f"127.0.0.1:{c.ports.spare[0]}"
     flags = ["--url", f"{unused},{c.address()}", "-D", "d", "-t", "t"]
-    c.participants[0].kill()
-    assert "alive" not in c.tool("status", "participant-1", status=1)
-    for _ in c.participants:  # redirects go to each in turn
+    tool("load", "--raw", *flags, file)
+    c.wait_equal_tablets()
+    dead = c.busiest_loader()
+    dead.kill()
+    assert "alive" not in c.tool("status", dead.name, status=1)
+    for _ in range(2):  # the coordinator still redirects them to that participant
         tool("load", "--raw", *flags, file)
     found = tool("get", *flags, "--timezone", "UTC", "2024-03-01T20:00:00Z")
     assert len(found.splitlines()) == 3

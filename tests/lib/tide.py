@@ -823,6 +823,10 @@ class Cluster:
         assert response.get("Status") == "Success", str(response)
         return response
 
+    def busiest_loader(self):
+        """The participant that has run the most loads. Small loads of a table all go to one."""
+        return max(self.participants, key=lambda node: node.metric("tidegate_load_rows_total"))
+
     def precommit(self, table, body, headers=None, **kwargs):
         """Loads with two_phase_commit and returns the transaction id."""
         headers = {"two_phase_commit": "true", **(headers or {})}
