@@ -114,6 +114,22 @@ class Clients:
 
         return attempt
 
+    def plain_load(self, table, rows=100):
+        """Unlike load(), computes no column, so the load can use a load lease."""
+        number = next(self.numbers)
+        self.sent[table][number] = rows
+        body = b"".join(b"%d\tvalue\n" % (number * KEYS + i) for i in range(rows))
+
+        def attempt():
+            path = f"/api/d/{table}/_stream_load"
+            response = self._send("PUT", path, {"label": f"l{number}"}, body).json()
+            state = response.get("ExistingJobStatus") or response.get("Status")
+            if state not in ("Success", "FINISHED"):
+                raise Refused(response.get("Message", response))
+            self.acknowledged.add(number)
+
+        return attempt
+
     def upload(self, table, rows, width, until):
         """One attempt of a Flink subtask: sends its rows, and precommits and commits them at the
         monotonic time `until`."""

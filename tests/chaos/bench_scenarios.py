@@ -328,6 +328,34 @@ def latest_gets(run):
     run.report("get p50 beside loads, ms", loaded, 1.5 * idle)
 
 
+def small_commits(run):
+    """Loads of 100 rows in one phase, relayed by one follower. Round trips take 1 ms, like syncs."""
+    clients, cluster = run.clients, run.cluster
+    clients.nodes, clients.expects_continue = [cluster.follower()], False
+
+    def counts():
+        """Of all participants: the loads with a lease, and the syncs."""
+        samples = [node.metrics() for node in cluster.participants]
+        total = lambda name: sum(sample.get(f"tidegate_{name}_total", 0) for sample in samples)
+        return total("loads_leased"), 2 * total("store_commits") + total("store_intent_syncs")
+
+    with cluster.net.shaping(sickness.between(cluster.nodes(), cluster.nodes()), delay_ms=0.5):
+        for buckets, writers in (10, 1), (1, 1), (10, 32):
+            table = f"t{buckets}_{writers}"
+            run.create_table(table, buckets=buckets)
+            before = counts()
+            with clients.closed_loop(table, writers, partial(clients.plain_load, table)):
+                period = run.hold_fault(run.seconds / 3)
+            clients.wait()
+            leased, syncs = (new - old for new, old in zip(counts(), before))
+            loads = clients.between(0, math.inf, table)
+            case = f"buckets={buckets} clients={writers}"
+            run.report(f"{case} p50, ms", latency_ms(loads, 0.5))
+            run.report(f"{case} loads/s", clients.rate(*period, table))
+            run.report(f"{case} leased, %", 100 * leased / len(loads), at_least=80)
+            run.report(f"{case} syncs/load", syncs / len(loads))
+
+
 def all_disks_stall(run):
     with workload(run, retry=False):  # hundreds of retrying threads would overload this process
         healthy = sleep(HEALTHY_S)
@@ -379,6 +407,7 @@ def one_link_scenarios():
 # These use much CPU time or measure a rate, so each runs alone.
 HEAVY = {
     "busy": partial(no_sick_node, conditions=busy),
+    "small-commits": small_commits,
     "overload-disk": partial(overload, limit=disk_mbs(10)),
     # With a faster disk, these clients can fall behind their schedule and prolong the overload.
     "overload-disk-10kb": partial(overload, limit=disk_mbs(1), rows=10, writers=48),
