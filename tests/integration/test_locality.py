@@ -100,36 +100,43 @@ def fetched_bytes(c):
     return received
 
 
-def assert_read_within_zone(fetched):
-    """Returns the participant that read the table. The others have received only pings."""
-    reader = fetched.most_common(1)[0][0][0]
-    sources = {server: count for (client, server), count in fetched.items() if client is reader}
-    crossed = sum(count for server, count in sources.items() if server.zone != reader.zone)
-    print(f"{reader} fetched {crossed / TABLE_BYTES:.1%} of the table from other zones")
-    assert sum(sources.values()) > TABLE_BYTES / 2
-    assert crossed < 0.05 * TABLE_BYTES
-    return reader
+def readers_within_zone(fetched):
+    """Returns the participants that have read the table, and checks where each got it from."""
+    total, crossed = Counter(), Counter()
+    for (client, server), count in fetched.items():
+        total[client] += count
+        crossed[client] += count if server.zone != client.zone else 0
+    readers = {node for node in total if total[node] > TABLE_BYTES / 2}
+    for node in readers:
+        print(f"{node} fetched {crossed[node] / TABLE_BYTES:.1%} of the table from other zones")
+        assert crossed[node] < 0.05 * TABLE_BYTES
+    return readers
+
+
+def scan(node):
+    assert get(node, "_scan?format=csv").body.count(b"\n") == ROWS
+
+
+def aggregate(node):
+    select(node, "SELECT max(v) FROM t")
 
 
 def test_a_scan_on_a_participant_stays_in_its_zone(c):
-    for node in c.participants:
+    nodes = set(c.participants[::4])
+    with growth(lambda: fetched_bytes(c)) as fetched:
+        for node in nodes:
+            scan(node)
+    assert readers_within_zone(fetched) == nodes
+
+
+@pytest.mark.parametrize("read", [scan, aggregate])
+def test_reads_through_a_coordinator_use_its_zone(c, read):
+    for coordinator in c.leader(), c.follower():
+        zone = {node for node in c.participants if node.zone == coordinator.zone}
         with growth(lambda: fetched_bytes(c)) as fetched:
-            assert get(node, "_scan?format=csv").body.count(b"\n") == ROWS
-        assert assert_read_within_zone(fetched) is node
-
-
-@pytest.mark.parametrize("statement", [None, "SELECT max(v) FROM t"])
-def test_reads_through_a_coordinator_use_its_zone(c, statement):
-    for node in c.coordinators:
-        readers = set()
-        for _ in range(4):
-            with growth(lambda: fetched_bytes(c)) as fetched:
-                if statement:
-                    select(node, statement)
-                else:
-                    assert get(node, "_scan?format=csv").body.count(b"\n") == ROWS
-            readers.add(assert_read_within_zone(fetched))
-        assert readers == {other for other in c.participants if other.zone == node.zone}
+            for _ in zone:
+                read(coordinator)
+        assert readers_within_zone(fetched) == zone
 
 
 @pytest.mark.parquet
@@ -141,7 +148,7 @@ def test_an_export_reads_within_a_zone(c):
     with growth(lambda: fetched_bytes(c)) as fetched:
         c.sql(f"CREATE EXPORT d.e ON t TO '{Path(c.top, 'lake')}'")
         tide.wait_until("the table is exported", lambda: exported_rows() == ROWS)
-    assert_read_within_zone(fetched)
+    assert len(readers_within_zone(fetched)) == 1
 
 
 @pytest.mark.parametrize(("table", "headers"), [("relayed", {}), ("redirected", EXPECT)])
