@@ -24,6 +24,8 @@ enum feature {
     FEATURE_ACKNOWLEDGED_LOADS = 5,
     /* A load in a transaction reports its label and input, by which a repetition is recognized. */
     FEATURE_LOAD_LABELS = 5,
+    /* A tablet with a surplus replica can give up one of two that lag. */
+    FEATURE_REMOVE_LAGGING = 5,
 };
 
 /* Whether a cluster at `level` has the feature. A participant passes the level from a response of

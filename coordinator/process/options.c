@@ -90,7 +90,7 @@ const struct config_option coordinator_option_table[] = {
 
     NUMBER(replace_dead_after_s, 0, 31536000, "600",
            "Seconds without a heartbeat before a participant's replicas are rebuilt on other "
-           "nodes; 0 disables replacement.",
+           "nodes; at most 30 for a tablet without a quorum. 0 disables replacement.",
            NULL),
     FLAG(balance, "true",
          "Move replicas to even out the disk usage and replica counts of participants.", NULL),

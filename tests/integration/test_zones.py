@@ -2,9 +2,13 @@
 """Zones, from the option to a zone's outage. test_move_plan.c covers the placement rules,
 test_zone_risk.c those of the warning, and test_probes.py the restart of a zone."""
 
+import re
+
 import pytest
 
 import tide
+
+ROWS = "".join(f"{k}\n" for k in range(100))
 
 
 def test_replicas_spread_and_survive_a_zone(cluster):
@@ -90,3 +94,111 @@ def test_status_warns_if_loads_need_one_zone(cluster):
 def test_invalid_zone(tmp_path, role):
     output = tide.run(f"tidegate-{role}", "--data-dir", tmp_path, "--zone", "a b", status=2)
     assert 'invalid zone "a b"' in output
+
+
+def start_in_zones(cluster, zones, *options):
+    """Returns a cluster with the database d, and a participant for each letter of `zones`."""
+    c = cluster(1, len(zones), coordinator=["participant_lease_ms=2000", *options])
+    for node, zone in zip(c.participants, zones):
+        node.stop()
+        node.set_option("zone", zone)
+        node.start()
+    c.wait_healthy()
+    c.sql("CREATE DATABASE d")
+    return c
+
+
+def replicas_by_zone(c):
+    """Counts the replicas of all tables, including those that are joining."""
+    counts = {}
+    for node in c.status("/api/nodes")["nodes"]:
+        counts[node["zone"]] = counts.get(node["zone"], 0) + node["tablets"]
+    return counts
+
+
+def wait_for_advice(c, text):
+    tide.wait_until(
+        f"the status says: {text}",
+        lambda: any(text in problem["action"] for problem in c.status("/api/status")["problems"]),
+    )
+
+
+@pytest.mark.slow
+def test_repair_waits_for_a_zone(cluster):
+    c = start_in_zones(cluster, "aabbcc", "replace_dead_after_s=8", "balance=false")
+    leader, zone = c.leader(), c.participants[4:]
+    c.create_table("kept", "k BIGINT", buckets=4)
+    c.create_table("cleaned", "k BIGINT", key="UNIQUE", buckets=4)
+    c.load_ok("kept", "".join(f"{k * k * 7919}\n" for k in range(100_000)))
+    c.wait_published()
+    c.wait_repaired()
+    offset = leader.log_size()
+    for node in zone:
+        node.kill()
+    wait_for_advice(c, "Repair waits for zone c to return")
+
+    c.create_table("fresh", "k BIGINT", buckets=4)
+    for table in "kept", "cleaned", "cleaned", "cleaned", "fresh":
+        c.load_ok(table, ROWS)
+    c.sql("ALTER TABLE kept ADD COLUMN v INT", "d")
+    for path in "/api/d/cleaned/_compact", "/api/d/cleaned/_clean?keep=1":
+        tide.wait_until(
+            f"{path} completes",
+            lambda path=path: (
+                tide.request(c.address(), "POST", path).json()["data"]["state"] == "COMPLETED"
+            ),
+        )
+    assert len(set(replicas_by_zone(c).values())) == 1
+
+    for node in zone:
+        node.start()
+    c.wait_healthy()
+    assert "reason=dead" not in leader.log(offset)
+    fetched = {}
+    for tablet, size in re.findall(r"cloned tablet=(\d+) .* bytes=(\d+)", leader.log(offset)):
+        fetched[int(tablet)] = fetched.get(int(tablet), 0) + int(size)
+    assert all(fetched[tablet] < 10_000 for tablet in sorted(fetched)[:4])  # those of `kept`
+    assert sum(node.log().count("snapshot_installed") for node in zone) == 4  # those of `cleaned`
+    for node in c.participants[:4]:
+        node.kill()
+    for table, count in ("kept", 100_100), ("cleaned", 100), ("fresh", 100):
+        assert len(c.scan(table, node=zone[0].http)) == count
+
+
+@pytest.mark.long
+def test_decommission_gives_up_a_zone(cluster):
+    c = start_in_zones(cluster, "aabbcc", "replace_dead_after_s=3")
+    c.create_table("t", "k INT", buckets=4)
+    for node in c.participants[4:]:
+        node.kill()
+    wait_for_advice(c, "`tidegate node decommission ID`")
+    c.load_ok("t", ROWS)
+    for node in c.status("/api/nodes")["nodes"]:
+        if node["zone"] == "c":
+            tide.run("tidegate", "node", "decommission", node["id"], "--url", c.address())
+    tide.wait_until("zone c has no replica", lambda: replicas_by_zone(c)["c"] == 0)
+    assert len(c.scan("t")) == 100
+
+
+@pytest.mark.slow
+def test_loads_resume_after_two_participants_fail(cluster):
+    c = start_in_zones(cluster, "aabbcc", "balance=false")
+    c.create_table("t", "k INT", buckets=1)
+    addresses = [node["http"] for node in c.status("/api/nodes")["nodes"] if node["tablets"] > 0]
+    holders = [node for node in c.participants if node.http in addresses]
+    assert len(holders) == 3
+    c.load_ok("t", ROWS)
+    txn = c.precommit("t", ROWS)
+    c.wait_repaired()
+    for node in holders[:2]:
+        node.kill()
+    assert c.load("t", ROWS, node=holders[2].http)["Status"] == "Fail"
+    tide.wait_until(
+        "loads resume",
+        lambda: c.load("t", ROWS, node=holders[2].http)["Status"] == "Success",
+        seconds=30 + tide.DEADLINE_S,
+        every=0.5,
+    )
+    c.commit(txn)
+    tide.wait_until("the surplus is removed", lambda: "reason=surplus" in c.leader().log())
+    assert len(c.scan("t", node=holders[2].http)) == 300

@@ -51,6 +51,7 @@ void health_close(struct health *health)
     replica_reports_close(&health->reports);
     health->count = health->speed_count = 0;
     health->has_verdicts = false;
+    health->repair_waits = (struct repair_waits){0};
 }
 
 void health_reset(struct health *health, uint64_t now_ms)
@@ -137,6 +138,7 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
             *node = node[-1];
         memset(node, 0, sizeof *node);
         node->node = message->node;
+        node->online_ms = now_ms;
     }
     free(node->live);
     node->live = message->live;
@@ -152,6 +154,8 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     message->corrupt_count = 0;
     take_backlog(node, message);
     take_pins(node, message);
+    if (!health_has_lease(health, node->node, now_ms))
+        node->online_ms = now_ms;
     if (node->epoch != message->epoch || !health_has_lease(health, node->node, now_ms)) {
         node->unreachable = false;
         node->reached_ms = now_ms;
@@ -184,9 +188,14 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
 void health_record_registration(struct health *health, node_id node, uint64_t epoch,
                                 uint64_t now_ms)
 {
+    const bool is_first = health_find(health, node) == NULL;
+
     if (health_record_heartbeat(health, &(struct msg_heartbeat){.node = node, .epoch = epoch},
-                                now_ms) == 0)
-        ((struct health_node *)health_find(health, node))->starting = true;
+                                now_ms) != 0)
+        return;
+    struct health_node *n = (struct health_node *)health_find(health, node);
+    n->starting = true;
+    n->first_registered |= is_first;
 }
 
 bool health_is_starting(const struct health *health, node_id node)
@@ -292,6 +301,25 @@ bool health_is_online(const struct health *health, node_id node, uint64_t now_ms
     const struct health_node *n = health_find(health, node);
 
     return health_has_lease(health, node, now_ms) && (n == NULL || !n->unreachable);
+}
+
+struct node_set health_pinged(const struct health *health, const struct participants *participants,
+                              uint64_t now_ms)
+{
+    struct node_set pinged = {0};
+
+    for (const struct health_node *n = health->nodes; n < health->nodes + health->count; n++) {
+        if (now_ms - n->heartbeat_ms >= health->lease_ms / 2)
+            continue;
+        for (uint32_t i = 0; i < n->evidence.count; i++) {
+            const struct peer_report *peer = &n->evidence.peers[i];
+            const int index = participants_index(participants, peer->node);
+
+            if (index >= 0 && peer->round_trip_us != 0 && peer->silent_us < LATENCY_SILENT_US)
+                node_set_put(&pinged, (uint32_t)index, true);
+        }
+    }
+    return pinged;
 }
 
 bool health_accepts_redirects(const struct health *health, node_id node, uint64_t now_ms)
@@ -440,11 +468,60 @@ uint32_t health_candidates(const struct health *health, const struct participant
     return count;
 }
 
-uint32_t health_placement(const struct health *health, const struct participants *participants,
-                          uint64_t now_ms, uint32_t replication, node_id out[NODES_MAX])
+/* Lists the participants of one domain that has several, none of them online. Returns their count. */
+static uint32_t list_down_domain(const struct health *health,
+                                 const struct participants *participants, uint64_t now_ms,
+                                 node_id *out)
 {
-    uint32_t count = health_candidates(health, participants, now_ms, replication, out);
+    uint32_t members[NODES_MAX] = {0}, online[NODES_MAX] = {0}, count = 0;
+    uint8_t domains[NODES_MAX];
 
+    for (uint32_t i = 0; i < participants->count; i++) {
+        domains[i] = participants_domain(participants, &participants->list[i]);
+        members[domains[i]]++;
+        online[domains[i]] += health_is_online(health, participants->list[i].node, now_ms);
+    }
+    for (uint32_t domain = 0; domain < participants->count && count == 0; domain++) {
+        if (members[domain] < 2 || online[domain] > 0)
+            continue;
+        for (uint32_t i = 0; i < participants->count; i++)
+            if (domains[i] == domain && !participants->list[i].decommissioning)
+                out[count++] = participants->list[i].node;
+    }
+    return count;
+}
+
+uint32_t health_placement(const struct health *health, const struct participants *participants,
+                          uint64_t now_ms, uint32_t replication, bool write_all,
+                          node_id out[NODES_MAX])
+{
+    node_id online[NODES_MAX], avoided[NODES_MAX];
+    const uint32_t online_count =
+        health_candidates(health, participants, now_ms, replication, online);
+    bool is_listed[NODES_MAX] = {0}, has_good[NODES_MAX] = {0}; /* by domain */
+    uint32_t count = 0, avoided_count = 0, domains = 0, good_domains = 0;
+
+    for (uint32_t i = 0; i < online_count; i++) { /* the good ones come first */
+        const uint8_t domain =
+            participants_domain(participants, participants_find(participants, online[i]));
+
+        if (health_target_error(health, online[i], now_ms) == NULL) {
+            good_domains += !has_good[domain];
+            has_good[domain] = true;
+        } else if (has_good[domain] || good_domains >= replication ||
+                   health_is_full(health, online[i])) {
+            avoided[avoided_count++] = online[i];
+            continue;
+        }
+        domains += !is_listed[domain];
+        is_listed[domain] = true;
+        out[count++] = online[i];
+    }
+    /* Each tablet then gets one replica in each domain, and so has a majority online. */
+    if (!write_all && domains + 1 == replication && domains > replication / 2)
+        count += list_down_domain(health, participants, now_ms, out + count);
+    for (uint32_t i = 0; i < avoided_count && count < replication; i++)
+        out[count++] = avoided[i];
     for (uint32_t i = 0; i < participants->count && count < replication && count > replication / 2;
          i++)
         if (!health_is_online(health, participants->list[i].node, now_ms) &&

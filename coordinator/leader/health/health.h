@@ -9,6 +9,7 @@
 
 #include "common/proto/msg_admin.h"
 #include "common/proto/msg_register.h"
+#include "coordinator/leader/health/node_set.h"
 #include "coordinator/leader/health/replica_reports.h"
 #include "coordinator/leader/health/verdict.h"
 #include "coordinator/machine/state/state.h"
@@ -34,10 +35,12 @@ struct health_node {
     uint64_t epoch;        /* of the last heartbeat; 0 = none yet under this leader */
     uint64_t heartbeat_ms; /* time of the last heartbeat */
     uint64_t renewed_ms;   /* of that, or of a later renewal */
+    uint64_t online_ms;    /* of the first heartbeat since it last had no lease */
     uint64_t request_high; /* from that heartbeat */
     uint64_t *live;        /* ascending; owned */
     uint32_t live_count;
     bool starting;            /* the last heartbeat was only its registration */
+    bool first_registered;    /* the first that this leader heard of it was a registration */
     bool stopping;            /* according to the last heartbeat */
     uint64_t chosen_until_ms; /* if so, until when requests that were sent to it may arrive */
     bool was_reached;         /* by a probe, in this epoch */
@@ -91,6 +94,12 @@ struct log_reports {
     bool is_confirming;
 };
 
+/* Why replicas are not being replaced. The sets hold indexes of participants.list. */
+struct repair_waits {
+    struct node_set awaited;       /* their whole zone or host is down, and no other can stand in */
+    struct node_set without_space; /* a replica would go to one of them if it had room */
+};
+
 struct health {
     uint64_t since_ms; /* when this leadership began */
     uint64_t lease_ms;
@@ -101,6 +110,7 @@ struct health {
     bool has_verdicts; /* those of the previous leader were taken from a heartbeat */
     struct replica_reports reports;
     struct log_reports log_reports;
+    struct repair_waits repair_waits;    /* what move_daemon last found, for the status */
     struct health_node nodes[NODES_MAX]; /* by id; last, so that unused ones take no memory */
 };
 
@@ -137,6 +147,9 @@ void health_record_error(struct health *health, node_id node, int err);
 bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms);
 /* True if the node has a lease and probes reach it. This is the status shown to operators. */
 bool health_is_online(const struct health *health, node_id node, uint64_t now_ms);
+/* The participants that answer the pings of one that sends heartbeats, by their index. */
+struct node_set health_pinged(const struct health *health, const struct participants *participants,
+                              uint64_t now_ms);
 /* True if the node is online, and no connection to it has failed since its last heartbeat. */
 bool health_accepts_redirects(const struct health *health, node_id node, uint64_t now_ms);
 /* True between the node's registration and its next heartbeat, when it may still refuse requests,
@@ -201,10 +214,15 @@ const char *health_target_error(const struct health *health, node_id node, uint6
  * listed only to reach `needed`. */
 uint32_t health_candidates(const struct health *health, const struct participants *participants,
                            uint64_t now_ms, uint32_t needed, node_id out[NODES_MAX]);
-/* The candidates for new tablets. If they are too few but a majority, participants that are down
- * fill up the list. Their replicas lag once they miss a write. */
+/* The candidates for new tablets. Those with a target error are listed only where the tablets would
+ * otherwise lack a failure domain or a replica.
+ *
+ * Participants that are down are added if the others are too few but a majority. So is a whole domain
+ * that is down, if the others lack just one domain and the table does not have `write_all`. Their
+ * replicas lag once they miss a write. */
 uint32_t health_placement(const struct health *health, const struct participants *participants,
-                          uint64_t now_ms, uint32_t replication, node_id out[NODES_MAX]);
+                          uint64_t now_ms, uint32_t replication, bool write_all,
+                          node_id out[NODES_MAX]);
 /* Excludes a node on which a clone keeps failing, each time for twice as long. No effect if it is
  * already excluded. A restart of the node lifts the exclusion. */
 void health_exclude_target(struct health *health, node_id node, const char *reason,

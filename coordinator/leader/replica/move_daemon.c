@@ -76,6 +76,7 @@ static void run(struct daemon *daemon)
     const struct state *state = daemon_state(&d->base);
     health_evict_unregistered(daemon->context->health, &state->participants);
     propose(d, steps, move_plan(&d->planner, state, daemon->context->health, &options, now, steps));
+    daemon->context->health->repair_waits = d->planner.waits;
     /* Open transactions can keep any number of moves from ending. */
     d->rest_until_ms = now + d->planner.visits / VISITS_PER_MS;
 }

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "coordinator/leader/replica/absence.h"
 #include "coordinator/machine/state/move.h"
 #include "coordinator/machine/state/replication.h"
 
@@ -18,7 +19,18 @@ struct move {
     tablet_id tablet;
     node_id leaving;   /* whose replica is to be removed, or 0 */
     table_id waits_in; /* its table, if the copy is complete but the move cannot end yet */
+    /* Of its last joining replica. A heartbeat shows these bytes only some time after the copy. */
+    node_id target;
+    uint64_t bytes;
+    uint64_t joining_ms; /* when a plan last saw it joining */
     UT_hash_handle hh;
+};
+
+/* A replica that is to be added. */
+struct copy {
+    const struct tablet *tablet;
+    uint64_t bytes; /* 0 if unknown */
+    bool is_urgent;
 };
 
 /* The arrays are indexed like state->participants.list. */
@@ -29,17 +41,19 @@ struct plan {
     const struct health *health;
     const struct move_options *options;
     uint64_t now_ms;
-    uint32_t joining;
-    uint32_t into[NODES_MAX];                /* the cost of the joining replicas */
+    uint32_t joining;                            /* replicas */
+    uint32_t into[NODES_MAX], out_of[NODES_MAX]; /* their cost for the targets, and the sources */
+    uint64_t incoming_bytes[NODES_MAX];          /* of copies that free_bytes may not show yet */
+    struct absences absences;
     uint8_t closeness[NODES_MAX][NODES_MAX]; /* see participants_closeness; 0 to itself */
     uint8_t zone[NODES_MAX];                 /* the first participant with the same zone */
     bool alive[NODES_MAX];
     bool full[NODES_MAX];
-    bool dead[NODES_MAX];           /* down long enough to be replaced */
+    bool starting[NODES_MAX];       /* alive, but this leader has had no heartbeat yet */
     bool source[NODES_MAX];         /* may give up replicas for balance */
     bool target[NODES_MAX];         /* may receive replicas */
     uint64_t backoff_ms[NODES_MAX]; /* grows while clones to the node keep failing */
-    uint64_t free_bytes[NODES_MAX];
+    uint64_t free_bytes[NODES_MAX], disk_bytes[NODES_MAX];
     double mean_fill;                        /* of the sources */
     bool gives[NODES_MAX], takes[NODES_MAX]; /* see find_extremes */
     const struct table *waiting_table;       /* and its moves that cannot end; see is_paused */
@@ -59,7 +73,8 @@ const char *move_reason_name(enum move_reason reason)
                                         [MOVE_GAVE_UP] = "gave_up",
                                         [MOVE_UNREPAIRABLE] = "unrepairable",
                                         [MOVE_SPREAD] = "spread",
-                                        [MOVE_REPLICATION] = "replication"};
+                                        [MOVE_REPLICATION] = "replication",
+                                        [MOVE_NO_QUORUM] = "no_quorum"};
 
     return names[reason];
 }
@@ -89,6 +104,7 @@ static void classify_participants(struct plan *p)
 {
     const struct participants *participants = &p->state->participants;
 
+    absences_judge(&p->absences, participants, p->health, p->options->replace_dead_ms, p->now_ms);
     for (uint32_t i = 0; i < participants->count; i++) {
         node_id node = participants->list[i].node;
         const struct health_node *seen = health_find(p->health, node);
@@ -97,9 +113,8 @@ static void classify_participants(struct plan *p)
         p->free_bytes[i] = seen != NULL ? seen->disk_free_bytes : 0;
         p->alive[i] = health_is_online(p->health, node, p->now_ms);
         p->full[i] = health_is_full(p->health, node);
-        p->dead[i] =
-            !p->alive[i] && p->options->replace_dead_ms > 0 &&
-            health_heartbeat_age_ms(p->health, node, p->now_ms) >= p->options->replace_dead_ms;
+        p->disk_bytes[i] = seen != NULL ? seen->disk_total_bytes : 0;
+        p->starting[i] = p->alive[i] && (seen == NULL || seen->starting);
         p->source[i] = p->alive[i] && !participants->list[i].decommissioning;
         p->target[i] = p->source[i] && health_target_error(p->health, node, p->now_ms) == NULL;
     }
@@ -127,16 +142,6 @@ static double table_load(const struct plan *p, int index)
 
     return (double)s->of_table[index] +
            (s->is_large ? fill(p, index, s->bytes[index]) : (double)s->total[index] / TABLETS_MAX);
-}
-
-static void count_joining(struct plan *p, const struct tablet *tablet, int index)
-{
-    const int64_t bytes = replica_reports_peak(&p->health->reports, tablet);
-    const uint32_t cost =
-        bytes < 0 ? MOVE_COST_MAX : (uint32_t)MIN(1 + bytes / MOVE_COST_BYTES, MOVE_COST_MAX);
-
-    p->joining += cost;
-    p->into[index] += cost;
 }
 
 /* Lets later choices see that a replica of the counted table will be added (1) or removed (-1). */
@@ -240,7 +245,7 @@ static int worst_crowding(const struct plan *p, const struct spread *spread, int
     return worst;
 }
 
-/* ---- removing replicas ---- */
+/* ---- why replicas leave or stay ---- */
 
 /* The slots on participants for which `nodes` is set. */
 static unsigned slots_on(const struct plan *p, const struct tablet *tablet, const bool *nodes)
@@ -260,7 +265,7 @@ static enum move_reason reason_to_leave(const struct plan *p, const struct repli
 {
     int index = participant_index(p, replica->node);
 
-    if (index >= 0 && p->dead[index])
+    if (index >= 0 && p->absences.dead[index])
         return MOVE_DEAD;
     if (index >= 0 && is_decommissioning(p, index))
         return MOVE_DECOMMISSION;
@@ -269,13 +274,92 @@ static enum move_reason reason_to_leave(const struct plan *p, const struct repli
                : 0;
 }
 
+/* The slots whose replicas must be replaced for this reason. */
+static unsigned slots_leaving(const struct plan *p, const struct tablet *tablet,
+                              enum move_reason reason)
+{
+    unsigned slots = 0;
+
+    for (unsigned i = 0; i < tablet->replica_count; i++)
+        slots |= reason_to_leave(p, &tablet->replicas[i]) == reason ? 1u << i : 0;
+    return slots;
+}
+
+static bool has_too_few(const struct tablet *tablet)
+{
+    return count_of(tablet_all(tablet)) < tablet_write_quorum(tablet);
+}
+
+/* Whether the tablet's loads have failed for a while, and repairing the replicas that it has cannot
+ * change that. */
+static bool is_urgent(const struct plan *p, const struct tablet *tablet)
+{
+    if (!p->absences.has_missing && !has_too_few(tablet))
+        return false;
+    const unsigned lost =
+        slots_on(p, tablet, p->absences.missing) | slots_leaving(p, tablet, MOVE_UNREPAIRABLE);
+
+    return count_of(tablet_all(tablet) & ~lost) < tablet_write_quorum(tablet) &&
+           (tablet_healthy(tablet) & slots_on(p, tablet, p->absences.steady)) != 0;
+}
+
+/* Whether the tablet can afford to keep replicas that are down or lagging. */
+static bool can_wait(const struct plan *p, const struct tablet *tablet)
+{
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        int index = participant_index(p, tablet->replicas[i].node);
+
+        if (index >= 0 && is_decommissioning(p, index))
+            return false;
+    }
+    const bool is_lowering =
+        tablet->lowered_at != 0 || tablet->table->replication < tablet_replication(tablet);
+    return !is_lowering && !is_urgent(p, tablet);
+}
+
+/* The slots that have no reason to leave, or none but the outage of their zone or host. */
+static unsigned slots_expected(const struct plan *p, const struct tablet *tablet)
+{
+    return (tablet_all(tablet) & slots_leaving(p, tablet, 0)) |
+           slots_on(p, tablet, p->absences.in_outage);
+}
+
+/* The slots that a move must not remove, even if they are down or lagging, because another move would
+ * then have to restore the spread. `added` is as for choose_victim. */
+static unsigned slots_kept(const struct plan *p, const struct tablet *tablet, int added)
+{
+    struct spread spread = spread_of(p, tablet, tablet_all(tablet));
+    unsigned kept = 0;
+
+    if (added >= 0)
+        spread.nodes[spread.count++] = added;
+    const int worst = worst_crowding(p, &spread, -1);
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        int index = participant_index(p, tablet->replicas[i].node);
+
+        kept |= index >= 0 && crowding(p, &spread, index) < worst ? 1u << i : 0;
+    }
+    return kept != 0 && can_wait(p, tablet) ? kept & slots_expected(p, tablet) : 0;
+}
+
+/* Tells the status that the tablet waits for its dead replicas among the slots. */
+static void report_awaited(struct plan *p, const struct tablet *tablet, unsigned slots)
+{
+    const struct spread dead = spread_of(p, tablet, slots & slots_on(p, tablet, p->absences.dead));
+
+    for (unsigned i = 0; i < dead.count; i++)
+        node_set_put(&p->search->waits.awaited, (uint32_t)dead.nodes[i], true);
+}
+
+/* ---- removing replicas ---- */
+
 /* Higher is removed first: decommissioning nodes, dead nodes, lagging replicas, full nodes if the replication
  * falls, then the zone and host with the most replicas of the tablet. */
 static uint64_t removal_priority(const struct plan *p, const struct tablet *tablet, int slot,
                                  int index, const struct spread *spread)
 {
     uint64_t rank = is_decommissioning(p, index)                ? 5
-                    : p->dead[index]                            ? 4
+                    : p->absences.dead[index]                   ? 4
                     : !p->alive[index]                          ? 3
                     : tablet->replicas[slot].lagging            ? 2
                     : p->full[index] && tablet->lowered_at != 0 ? 1
@@ -323,18 +407,30 @@ static bool is_needed_online(const struct plan *p, const struct tablet *tablet, 
     if ((online >> slot & 1) == 0 || (replica->lagging && reason_to_leave(p, replica) != 0))
         return false;
     return 2 * count_of(online & tablet_healthy(tablet) & ~(1u << slot)) <=
-           move_healthy_needed(tablet, slot);
+           move_healthy_needed(p->state, tablet, slot);
 }
 
-/* Returns the bitmask of slots for which REPLICA_REMOVE would succeed, and do no harm. */
-static unsigned removable(const struct plan *p, const struct tablet *tablet)
+/* The healthy replicas that must remain. A lagging one that can be repaired gets its chance while the
+ * tablet has too few, although the log would let it go. */
+static unsigned healthy_wanted(const struct plan *p, const struct tablet *tablet, unsigned slot)
+{
+    const unsigned needed = move_healthy_needed(p->state, tablet, slot);
+    const bool is_repairable = (slots_on(p, tablet, p->alive) >> slot & 1) != 0 &&
+                               reason_to_leave(p, &tablet->replicas[slot]) == 0;
+    const unsigned replication = MIN(tablet_replication(tablet), tablet->table->replication);
+
+    return is_repairable ? MAX(needed, replication) : needed;
+}
+
+/* Returns those of the slots for which REPLICA_REMOVE would succeed, and do no harm. */
+static unsigned removable(const struct plan *p, const struct tablet *tablet, unsigned slots)
 {
     unsigned allowed = 0;
 
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         unsigned others = tablet_healthy(tablet) & ~(1u << i);
 
-        if (tablet->replicas[i].node != 0 && count_of(others) >= move_healthy_needed(tablet, i) &&
+        if ((slots >> i & 1) != 0 && count_of(others) >= healthy_wanted(p, tablet, i) &&
             !is_needed_online(p, tablet, i) && move_blocker(p->state, tablet, i) == NULL)
             allowed |= 1u << i;
     }
@@ -344,14 +440,74 @@ static unsigned removable(const struct plan *p, const struct tablet *tablet)
 /* If an open transaction blocks the best victim, wait rather than remove another replica. */
 static void end_move(struct plan *p, const struct tablet *tablet)
 {
-    int victim = choose_victim(p, tablet, tablet_all(tablet), -1);
-    unsigned allowed = removable(p, tablet);
+    /* A new leader takes every participant for alive at first. */
+    if (slots_on(p, tablet, p->starting) != 0)
+        return;
+    const unsigned slots = tablet_all(tablet) & ~slots_kept(p, tablet, -1);
+    const unsigned allowed = removable(p, tablet, slots);
+
+    if (allowed == 0)
+        return;
+    int victim = choose_victim(p, tablet, slots, -1);
 
     if (victim >= 0 && (allowed >> victim & 1) == 0 &&
         move_blocker(p->state, tablet, (unsigned)victim) == NULL)
         victim = choose_victim(p, tablet, allowed, -1);
     if (victim >= 0 && (allowed >> victim & 1) != 0)
         add_step(p, MOVE_REMOVE, MOVE_SURPLUS, tablet, tablet->replicas[victim].node);
+}
+
+/* ---- copies under way ---- */
+
+/* The participant from which repair_plan will probably have `target` copy the tablet, or -1. */
+static int likely_source(const struct plan *p, const struct tablet *tablet, int target)
+{
+    const struct spread sources =
+        spread_of(p, tablet, tablet_healthy(tablet) & slots_on(p, tablet, p->alive));
+    uint64_t least = UINT64_MAX;
+    int best = -1;
+
+    for (const int *from = sources.nodes; from < sources.nodes + sources.count; from++) {
+        const bool is_remote = !closeness_shares_domain(p->closeness[*from][target]);
+        const uint64_t cost = (uint64_t)is_remote << 32 | p->out_of[*from];
+
+        if (cost < least) {
+            least = cost;
+            best = *from;
+        }
+    }
+    return best;
+}
+
+static void count_joining(struct plan *p, const struct tablet *tablet, int index)
+{
+    const int64_t bytes = replica_reports_peak(&p->health->reports, tablet);
+    const uint32_t cost =
+        bytes < 0 ? MOVE_COST_MAX : (uint32_t)MIN(1 + bytes / MOVE_COST_BYTES, MOVE_COST_MAX);
+    const int source = likely_source(p, tablet, index);
+    struct move *move = move_of(p, tablet);
+
+    move->target = p->state->participants.list[index].node;
+    move->bytes = (uint64_t)MAX(bytes, 0);
+    move->joining_ms = p->now_ms;
+    p->joining++;
+    p->into[index] += cost;
+    p->incoming_bytes[index] += move->bytes;
+    if (source >= 0)
+        p->out_of[source] += cost;
+}
+
+/* Counts the bytes of a finished copy until a heartbeat of its target shows them. */
+static void count_copied(struct plan *p, struct move *move, const struct tablet *tablet)
+{
+    const int index = move->bytes > 0 ? participant_index(p, move->target) : -1;
+    const struct health_node *seen = index >= 0 ? health_find(p->health, move->target) : NULL;
+
+    if (seen != NULL && p->alive[index] && tablet_slot(tablet, move->target) >= 0 &&
+        seen->previous_heartbeat_ms <= move->joining_ms)
+        p->incoming_bytes[index] += move->bytes;
+    else
+        move->bytes = 0;
 }
 
 static void check_joining(struct plan *p, const struct tablet *tablet)
@@ -362,6 +518,7 @@ static void check_joining(struct plan *p, const struct tablet *tablet)
 
     TG_CHECK(tablet->replicas[slot].lagging); /* so no quorum counts on it */
     if (index < 0 || is_decommissioning(p, index) ||
+        (p->absences.missing[index] && is_urgent(p, tablet)) ||
         health_heartbeat_age_ms(p->health, node, p->now_ms) >= MOVE_GIVE_UP_MS)
         add_step(p, MOVE_REMOVE, MOVE_GAVE_UP, tablet, node);
     else
@@ -370,19 +527,68 @@ static void check_joining(struct plan *p, const struct tablet *tablet)
 
 /* ---- adding replicas ---- */
 
-/* Past failures count before load, or two failing nodes could take turns while a third is never tried. */
-static bool is_better_target(const struct plan *p, int a, int b)
+static struct copy copy_of(const struct plan *p, const struct tablet *tablet)
 {
-    if ((p->into[a] < MOVES_PER_NODE) != (p->into[b] < MOVES_PER_NODE))
-        return p->into[a] < MOVES_PER_NODE;
+    const int64_t bytes = replica_reports_peak(&p->health->reports, tablet);
+
+    return (struct copy){tablet, (uint64_t)MAX(bytes, 0), is_urgent(p, tablet)};
+}
+
+/* Whether the participant's disk can take the copy and `other_bytes`. True if its size is unknown. */
+static bool has_room(const struct plan *p, const struct copy *copy, int index, uint64_t other_bytes)
+{
+    const double percent = copy->is_urgent ? MOVE_URGENT_FILL_PERCENT : MOVE_FILL_PERCENT;
+    const double disk = (double)p->disk_bytes[index];
+    const double used = disk - (double)p->free_bytes[index];
+
+    return p->disk_bytes[index] == 0 ||
+           100 * (used + (double)copy->bytes + (double)other_bytes) <= percent * disk;
+}
+
+/* Whether the copy to this target must wait for others. A copy that is partly done counts twice towards
+ * the space, so the incoming bytes are a reason to wait, and none to choose a worse place. */
+static bool must_wait(const struct plan *p, const struct copy *copy, int target)
+{
+    const uint32_t factor = copy->is_urgent ? 2 : 1;
+
+    if (p->starting[target] || p->joining >= factor * MOVE_JOINING_MAX ||
+        p->into[target] >= factor * MOVES_PER_NODE ||
+        !has_room(p, copy, target, p->incoming_bytes[target]))
+        return true;
+    const int source = likely_source(p, copy->tablet, target);
+    return source >= 0 && p->out_of[source] >= factor * MOVES_PER_NODE;
+}
+
+/* Past failures count before load, or two failing nodes could take turns while a third is never tried. */
+static bool is_better_target(const struct plan *p, const struct copy *copy, int a, int b)
+{
+    const bool a_waits = must_wait(p, copy, a);
+
+    if (a_waits != must_wait(p, copy, b))
+        return !a_waits;
     if (p->backoff_ms[a] != p->backoff_ms[b])
         return p->backoff_ms[a] < p->backoff_ms[b];
     return table_load(p, a) < table_load(p, b);
 }
 
-static bool can_receive(const struct plan *p, const struct tablet *tablet, uint32_t index)
+static bool has_replica(const struct plan *p, const struct tablet *tablet, uint32_t index)
 {
-    return p->target[index] && tablet_slot(tablet, p->state->participants.list[index].node) < 0;
+    return tablet_slot(tablet, p->state->participants.list[index].node) >= 0;
+}
+
+static bool can_receive(const struct plan *p, const struct copy *copy, uint32_t index)
+{
+    return p->target[index] && !has_replica(p, copy->tablet, index) &&
+           has_room(p, copy, (int)index, 0);
+}
+
+/* Tells the status which participants lack the space for a copy that has no target. */
+static void report_lack_of_space(struct plan *p, const struct copy *copy)
+{
+    for (uint32_t i = 0; i < p->state->participants.count; i++)
+        if (p->source[i] && !has_replica(p, copy->tablet, i) &&
+            (p->full[i] || !has_room(p, copy, (int)i, 0)))
+            node_set_put(&p->search->waits.without_space, i, true);
 }
 
 /* Lower is better. A move for the sake of the spread is judged by what it gains, a negative number. */
@@ -394,22 +600,19 @@ static int target_cost(const struct plan *p, const struct spread *staying, int i
 }
 
 /* Prefers a busy node in the best place, because a replica placed elsewhere would move again. */
-static int choose_target(const struct plan *p, const struct tablet *tablet, enum move_reason reason)
+static int choose_target(const struct plan *p, const struct copy *copy, enum move_reason reason)
 {
-    unsigned staying = 0;
-
-    for (unsigned i = 0; i < tablet->replica_count; i++)
-        if (reason_to_leave(p, &tablet->replicas[i]) == 0)
-            staying |= 1u << i;
-    struct spread spread = spread_of(p, tablet, staying);
+    const struct tablet *tablet = copy->tablet;
+    const unsigned missing = copy->is_urgent ? slots_on(p, tablet, p->absences.missing) : 0;
+    const struct spread spread = spread_of(p, tablet, slots_leaving(p, tablet, 0) & ~missing);
     int lowest = INT_MAX, best = -1;
 
     p->planner->visits += p->state->participants.count / NODES_PER_VISIT;
     for (uint32_t i = 0; i < p->state->participants.count; i++) {
-        if (!can_receive(p, tablet, i))
+        if (!can_receive(p, copy, i))
             continue;
         int cost = target_cost(p, &spread, (int)i, reason);
-        if (cost < lowest || (cost == lowest && is_better_target(p, (int)i, best))) {
+        if (cost < lowest || (cost == lowest && is_better_target(p, copy, (int)i, best))) {
             lowest = cost;
             best = (int)i;
         }
@@ -418,10 +621,11 @@ static int choose_target(const struct plan *p, const struct tablet *tablet, enum
 }
 
 /* Returns false if the move must wait for others. */
-static bool begin_move(struct plan *p, const struct tablet *tablet, int target,
-                       enum move_reason reason)
+static bool begin_move(struct plan *p, const struct copy *copy, int target, enum move_reason reason)
 {
-    if (p->joining >= MOVES_MAX || p->into[target] >= MOVES_PER_NODE) {
+    const struct tablet *tablet = copy->tablet;
+
+    if (must_wait(p, copy, target)) {
         p->waits = p->search->is_last = true;
         return false;
     }
@@ -445,9 +649,10 @@ static bool can_spread(const struct plan *p, const struct tablet *tablet)
 
     if (worst_crowding(p, &spread, -1) == 0)
         return false;
+    const struct copy copy = copy_of(p, tablet);
     p->planner->visits += p->state->participants.count / NODES_PER_VISIT;
     for (uint32_t i = 0; i < p->state->participants.count; i++)
-        if (can_receive(p, tablet, i) && target_cost(p, &spread, (int)i, MOVE_SPREAD) < 0)
+        if (can_receive(p, &copy, i) && target_cost(p, &spread, (int)i, MOVE_SPREAD) < 0)
             return true;
     return false;
 }
@@ -474,6 +679,8 @@ static enum move_reason find_reason(const struct plan *p, const struct tablet *t
 {
     if (count_of(tablet_all(tablet)) < tablet_replication(tablet))
         return MOVE_MISSING;
+    if (is_urgent(p, tablet))
+        return MOVE_NO_QUORUM;
     enum move_reason reason = find_leaving(p, tablet);
     return reason == 0 && wanted_change(tablet) == 0 && tablet_lagging(tablet) == 0 &&
                    can_spread(p, tablet)
@@ -515,6 +722,7 @@ static void count_tablet(struct plan *p, const struct tablet *tablet)
     const struct spread later = final_spread(p, tablet);
     const int64_t weight = weight_of(p, tablet);
 
+    p->search->has_too_few |= has_too_few(tablet);
     for (unsigned i = 0; i < now.count; i++)
         p->search->stored[now.nodes[i]] += weight;
     for (unsigned i = 0; i < later.count; i++) {
@@ -544,11 +752,27 @@ static void count_table(struct plan *p, const struct table *table)
 static void choose_leaving(struct plan *p, const struct tablet *tablet, unsigned slots, int added)
 {
     count_table(p, tablet->table);
-    int slot = choose_victim(p, tablet, slots & (unsigned)~tablet_joining(tablet), added);
+    slots &= ~(tablet_joining(tablet) | slots_kept(p, tablet, added));
+    int slot = choose_victim(p, tablet, slots, added);
     if (slot < 0)
         return;
     move_of(p, tablet)->leaving = tablet->replicas[slot].node;
     count_change(p, tablet, participant_index(p, tablet->replicas[slot].node), -1);
+}
+
+/* Whether the tablet should rather wait for its dead replicas than get one on `target`, which is -1 if
+ * there is none. */
+static bool awaits_outage(const struct plan *p, const struct tablet *tablet, int target)
+{
+    if (slots_expected(p, tablet) != tablet_all(tablet) || !can_wait(p, tablet))
+        return false;
+    const struct spread all = spread_of(p, tablet, tablet_all(tablet));
+    const struct spread dead = spread_of(p, tablet, slots_leaving(p, tablet, MOVE_DEAD));
+
+    for (const int *from = dead.nodes; target >= 0 && from < dead.nodes + dead.count; from++)
+        if (crowding(p, &all, target) - p->closeness[*from][target] <= crowding(p, &all, *from))
+            return false;
+    return true;
 }
 
 static void add_replica(struct plan *p, const struct tablet *tablet, enum move_reason reason)
@@ -556,9 +780,15 @@ static void add_replica(struct plan *p, const struct tablet *tablet, enum move_r
     if (reason == 0 || !has_source(p, tablet))
         return;
     count_table(p, tablet->table);
-    int target = choose_target(p, tablet, reason);
-    if (target >= 0 && begin_move(p, tablet, target, reason) && reason != MOVE_MISSING &&
-        reason != MOVE_REPLICATION)
+    const struct copy copy = copy_of(p, tablet);
+    const int target = choose_target(p, &copy, reason);
+
+    if (reason == MOVE_DEAD && awaits_outage(p, tablet, target))
+        report_awaited(p, tablet, tablet_all(tablet));
+    else if (target < 0)
+        report_lack_of_space(p, &copy);
+    else if (begin_move(p, &copy, target, reason) && reason != MOVE_MISSING &&
+             reason != MOVE_REPLICATION)
         choose_leaving(p, tablet, tablet_all(tablet), target);
 }
 
@@ -585,8 +815,17 @@ static void continue_move(struct plan *p, struct move *move)
     const struct tablet *tablet = catalog_tablet(&p->state->catalog, move->tablet);
     const uint32_t before = p->count;
 
-    if (tablet == NULL || tablet->table->purged || !is_under_way(tablet)) {
+    if (tablet == NULL || tablet->table->purged) {
         forget_move(p->planner, move);
+        return;
+    }
+    if (tablet_joining(tablet) == 0)
+        count_copied(p, move, tablet);
+    if (!is_under_way(tablet)) {
+        move->leaving = 0;
+        move->waits_in = 0;
+        if (move->bytes == 0)
+            forget_move(p->planner, move);
         return;
     }
     if (tablet_joining(tablet) != 0) {
@@ -619,11 +858,18 @@ static void replace_replicas(struct plan *p, const struct tablet *tablet)
     if (is_under_way(tablet)) {
         if (is_moving(p, tablet) && move_of(p, tablet)->leaving == 0)
             choose_leaving(p, tablet, tablet_all(tablet), -1);
+        report_awaited(p, tablet, slots_kept(p, tablet, -1));
     } else if (wanted_change(tablet) >= 0) {
         add_replica(p, tablet, find_reason(p, tablet));
     } else if (has_source(p, tablet) && !is_paused(p, tablet->table)) {
         change_replication(p, tablet);
     }
+}
+
+static void restore_quorum(struct plan *p, const struct tablet *tablet)
+{
+    if (is_urgent(p, tablet))
+        replace_replicas(p, tablet);
 }
 
 /* ---- balance ----
@@ -721,9 +967,10 @@ static void balance_tablet(struct plan *p, const struct tablet *tablet)
         replication_is_changing(tablet))
         return;
     const int64_t weight = weight_of(p, tablet);
+    const struct copy copy = copy_of(p, tablet);
     count_table(p, tablet->table);
     for (int to = 0; to < (int)p->state->participants.count; to++) {
-        if (!p->takes[to] || !can_receive(p, tablet, (uint32_t)to))
+        if (!p->takes[to] || !can_receive(p, &copy, (uint32_t)to))
             continue;
         p->planner->visits++;
         for (const int *from = givers.nodes; from < givers.nodes + givers.count; from++) {
@@ -741,7 +988,7 @@ static void balance_tablet(struct plan *p, const struct tablet *tablet)
             }
         }
     }
-    if (target < 0 || !begin_move(p, tablet, target, MOVE_BALANCE))
+    if (target < 0 || !begin_move(p, &copy, target, MOVE_BALANCE))
         return;
     move_of(p, tablet)->leaving = p->state->participants.list[source].node;
     count_change(p, tablet, source, -1);
@@ -771,6 +1018,8 @@ static bool search_table(struct plan *p, const struct table *table)
         p->planner->visits++;
         if (s->pass == PASS_COUNT)
             count_tablet(p, tablet);
+        else if (s->pass == PASS_URGENT)
+            restore_quorum(p, tablet);
         else if (s->pass == PASS_REPLACE)
             replace_replicas(p, tablet);
         else if (s->pass != PASS_GROW)
@@ -822,32 +1071,42 @@ static bool begin_next_pass(struct plan *p)
         return false;
     s->any_pair = s->uneven && !s->any_pair;
     s->uneven = false;
+    if (s->pass == PASS_COUNT && !p->absences.has_missing && !s->has_too_few)
+        s->pass = PASS_URGENT; /* which would find nothing */
     return s->any_pair || s->pass++ != (p->options->balance ? PASS_TOTALS : PASS_GROW);
 }
 
 /* Makes a search due after a change. Replacing a replica must not wait for a later pass to end, and
- * a participant that keeps changing must not keep the search from reaching the last table. */
+ * a participant that keeps changing must not keep the search from reaching the last table. So only a
+ * change of urgency, which takes a participant ABSENCE_URGENT_MS, interrupts PASS_REPLACE. */
 static void notice_changes(struct plan *p)
 {
     const struct participants *participants = &p->state->participants;
     struct move_planner *planner = p->planner;
-    uint64_t members = 0, conditions = participants->next_epoch;
+    uint64_t members = 0, urgency = 0, conditions = participants->next_epoch;
 
     for (int i = 0; i < (int)participants->count; i++) {
         members = members * 1000003 + participants->list[i].node;
         conditions =
-            conditions * 67 + (unsigned)(p->alive[i] | p->full[i] << 1 | p->dead[i] << 2 |
+            conditions * 67 + (unsigned)(p->alive[i] | p->full[i] << 1 | p->absences.dead[i] << 2 |
                                          p->target[i] << 3 | is_decommissioning(p, i) << 4);
+        if (p->absences.has_missing)
+            urgency = urgency * 5 + (unsigned)(p->absences.missing[i] | p->absences.steady[i] << 1);
     }
+    if (members != planner->members)
+        planner->waits = (struct repair_waits){0};
     if (members != planner->members ||
+        (urgency != planner->urgency && p->search->pass > PASS_COUNT) ||
         (conditions != planner->conditions && p->search->pass > PASS_REPLACE))
         *p->search = (struct move_search){0};
     if (p->search->pass != PASS_COUNT)
         return;
-    if (conditions != planner->conditions || p->state->catalog.moves != planner->placements)
+    if (conditions != planner->conditions || urgency != planner->urgency ||
+        p->state->catalog.moves != planner->placements)
         planner->search_ms = 0;
     planner->members = members;
     planner->conditions = conditions;
+    planner->urgency = urgency;
     planner->placements = p->state->catalog.moves;
 }
 
@@ -876,8 +1135,12 @@ uint32_t move_plan(struct move_planner *planner, const struct state *state,
         if (begin_next_pass(&p))
             continue;
         planner->search_ms = now_ms + (planner->search.is_last ? 1 : MOVE_IDLE_MS);
+        if (planner->search.pass >= PASS_REPLACE)
+            planner->waits = planner->search.waits;
         planner->search = (struct move_search){0};
     }
+    node_set_add_all(&planner->waits.awaited, &planner->search.waits.awaited);
+    node_set_add_all(&planner->waits.without_space, &planner->search.waits.without_space);
     planner->visits += HASH_COUNT(planner->moves);
     return p.count;
 }

@@ -124,7 +124,7 @@ static void plan_round(struct precommit_daemon *d, struct target *target,
     const struct precommit_search search = {.node = participant->node,
                                             .visits_max = VISITS_MAX / state->participants.count,
                                             .choice = target->last_round,
-                                            .avoids_slow = !target->had_failures,
+                                            .prefers_best = !target->had_failures,
                                             .now_ms = daemon_now_ms(&d->base)};
 
     if (target->has_failures && is_at_start(&target->cursor)) {

@@ -2,6 +2,7 @@
 /* Searches the acknowledged loads for rowsets that one participant lacks. */
 #include "coordinator/leader/replica/precommit_plan.h"
 
+#include <limits.h>
 #include <string.h>
 
 struct plan {
@@ -13,27 +14,43 @@ struct plan {
     uint64_t bytes;
 };
 
+/* Lower is better. */
+static unsigned source_penalty(const struct plan *p, const struct participant_info *source)
+{
+    const struct participant_info *target =
+        participants_find(&p->state->participants, p->search->node);
+
+    if (!p->search->prefers_best)
+        return 0;
+    return 2u * health_is_slow(p->health, source->node) +
+           !closeness_shares_domain(participants_closeness(target, source));
+}
+
 /* Chooses among the running participants that have the rowset. */
 static struct clone_peer choose_source(const struct plan *p, const struct tablet *tablet,
                                        unsigned sealed)
 {
-    node_id holders[REPLICAS_MAX], slow = 0;
-    unsigned count = 0;
+    const struct participant_info *best[REPLICAS_MAX];
+    unsigned count = 0, least = UINT_MAX;
     struct clone_peer source = {0};
 
     for (unsigned slots = sealed & tablet_all(tablet); slots != 0; slots &= slots - 1) {
         const node_id node = tablet->replicas[__builtin_ctz(slots)].node;
+        const struct participant_info *holder = participants_find(&p->state->participants, node);
 
-        if (!health_is_online(p->health, node, p->search->now_ms))
+        if (holder == NULL || !health_is_online(p->health, node, p->search->now_ms))
             continue;
-        if (p->search->avoids_slow && health_is_slow(p->health, node))
-            slow = node;
-        else
-            holders[count++] = node;
+        const unsigned penalty = source_penalty(p, holder);
+        if (penalty < least) {
+            least = penalty;
+            count = 0;
+        }
+        if (penalty == least)
+            best[count++] = holder;
     }
-    const struct participant_info *participant = participants_find(
-        &p->state->participants, count > 0 ? holders[p->search->choice % count] : slow);
-    if (participant != NULL) {
+    if (count > 0) {
+        const struct participant_info *participant = best[p->search->choice % count];
+
         source.node = participant->node;
         memcpy(source.address, participant->rpc, sizeof source.address);
     }

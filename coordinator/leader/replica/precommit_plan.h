@@ -24,7 +24,9 @@ struct precommit_search {
     node_id node;
     uint32_t visits_max; /* rowsets to look at; not 0 */
     uint64_t choice;     /* selects among the sources; vary it, so that all get tried */
-    bool avoids_slow;    /* sources; clear it after a failure, which may be that of the others */
+    /* Avoids sources that are slow or in another failure domain. Clear it after a failure, which may
+     * be that of the preferred sources. */
+    bool prefers_best;
     uint64_t now_ms;
 };
 

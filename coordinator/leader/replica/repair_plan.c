@@ -53,11 +53,13 @@ static void add_load(struct plan *p, node_id node, node_id source)
         p->out_of[out_of]++;
 }
 
-/* Prefers a live replica that the target can reach, that is not slow and that did not fail last, and
- * then the least busy one. Rotates through all after more failures. Returns 0 if there is none. */
+/* Prefers a live replica that the target can reach, that is not slow and that did not fail last, then
+ * one in the target's failure domain, and then the least busy one. Rotates through all after more
+ * failures. Returns 0 if there is none. */
 static node_id choose_source(const struct plan *p, const struct tablet *tablet, int into,
                              const struct repair *repair, bool healthy_only)
 {
+    const struct participant_info *list = p->state->participants.list;
     const unsigned failures = repair->failures;
     uint64_t least = UINT64_MAX;
     node_id best = 0;
@@ -74,7 +76,9 @@ static node_id choose_source(const struct plan *p, const struct tablet *tablet, 
         uint64_t penalty = 8u * !p->reachable[index] +
                            4u * (p->now_ms < p->repairs->avoid_until_ms[into][index]) +
                            2u * p->slow[index] + (failures > 0 && replica->node == repair->source);
-        uint64_t cost = penalty << 32 | p->out_of[index];
+        bool is_remote =
+            !closeness_shares_domain(participants_closeness(&list[into], &list[index]));
+        uint64_t cost = (2 * penalty + is_remote) << 32 | p->out_of[index];
         if (cost < least) {
             least = cost;
             best = replica->node;

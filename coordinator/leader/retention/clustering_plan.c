@@ -171,9 +171,9 @@ static void plan_rebucket(const struct plan *plan)
         rebucket_status(view->state, plan->table, action, view->elapsed_ms, NULL) == TG_NOT_YET)
         return;
     struct command command = {.type = COMMAND_REBUCKET_STEP, .rebucket.table = plan->table->id};
-    command.rebucket.candidate_count =
-        health_placement(view->health, &view->state->participants, view->now_ms,
-                         plan->table->replication, command.rebucket.candidates);
+    command.rebucket.candidate_count = health_placement(
+        view->health, &view->state->participants, view->now_ms, plan->table->replication,
+        plan->table->write_all, command.rebucket.candidates);
     plan->emit(plan->data, &command);
 }
 

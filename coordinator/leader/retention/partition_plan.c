@@ -130,8 +130,8 @@ void partition_plan(const struct clean_view *view, const struct table *table,
     command.type = COMMAND_PARTITION_ADD;
     command.partitions.recycle_s = 0;
     command.partitions.candidate_count =
-        health_candidates(view->health, &view->state->participants, view->now_ms,
-                          table->replication, command.partitions.candidates);
+        health_placement(view->health, &view->state->participants, view->now_ms, table->replication,
+                         table->write_all, command.partitions.candidates);
     if (missing.count > 0)
         command.partitions.auto_buckets =
             bucket_plan_new(view->state, &view->health->reports, table, missing.count);

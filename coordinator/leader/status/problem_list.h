@@ -20,7 +20,8 @@
  *     {?gone_without_majority}  they are gone, and the remaining voters are no majority
  *     {?replaceable}            running participants have all rows of the problem's participants
  *     {?gone_and_replaceable}   they are both gone and replaceable
- *     {?irreplaceable}          one of them may have rows that no running participant has */
+ *     {?irreplaceable}          one of them may have rows that no running participant has
+ *     {?awaited}                repair waits for zones or hosts, which {awaited} names */
 #ifndef PROBLEM
 #define PROBLEM(...)
 #endif
@@ -100,7 +101,7 @@ PROBLEM(coordinator_down, WARNING, 0, "TidegateNodeDown",
     "runbook.md#coordinator-down")
 PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
     "These participants do not respond.",
-    "Check their hosts and logs. Start those that have stopped, and restart any that hang. {?irreplaceable}Keep their data directories: some of their rows are on no running participant, and could otherwise come only from a backup. {?replaceable}Other participants have all their data, so a lost or corrupt directory can be replaced. {?gone_and_replaceable}If a host is gone for good, add a participant in its place. Then drop the old one, whose directory can never be used again: `tidegate node drop {participant}`",
+    "Check their hosts and logs. Start those that have stopped, and restart any that hang. {?awaited}Repair waits for {awaited} to return, because nothing can take its place. To give it up for good, and rebuild its replicas on the other participants, run `tidegate node decommission ID` for each of its participants. {?irreplaceable}Keep their data directories: some of their rows are on no running participant, and could otherwise come only from a backup. {?replaceable}Other participants have all their data, so a lost or corrupt directory can be replaced. {?gone_and_replaceable}If a host is gone for good, add a participant in its place. Then drop the old one, whose directory can never be used again: `tidegate node drop {participant}`",
     "runbook.md#participant-down")
 PROBLEM(disk_stalled, WARNING, 0, "TidegateDiskStalled",
     "Syncs of these nodes hang. Requests avoid them wherever the other nodes have a quorum.",
@@ -138,6 +139,10 @@ PROBLEM(tables_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these tables have fewer usable replicas than replication_num.",
     "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?}Repair is automatic if there are enough participants. To follow it: `tidegate node list`",
     "monitoring.md#tidegatetabletsunderreplicated")
+PROBLEM(repair_lacks_space, WARNING, 0, "",
+    "Replicas cannot be replaced or added, because these participants have no room for them. Repair fills a disk to 85%, or to 90% for a tablet without a quorum.",
+    "Add disk space or participants, or free some space as the runbook describes. Repair then continues by itself.",
+    "runbook.md#disk-full")
 PROBLEM(recycle_bin_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these dropped tables have too few usable replicas, which can hold up a decommission.",
     "{?down}Start the participants that have stopped. {?}Repair needs a surviving replica. To list the tables: `tidegate recycle-bin`",

@@ -81,10 +81,13 @@ struct status_facts {
     /* Participants that are down, by whether running participants have all their rows. One that was
      * not examined is in neither set. */
     struct node_set replaceable, irreplaceable;
-    uint64_t replicas_left;   /* to be repaired or copied */
-    uint64_t repair_s;        /* an estimate of how long that takes; 0: unknown */
-    bool log_is_old;          /* rule 28: an old log is not served */
-    bool clock_is_behind_log; /* rule 35: a time that the log has misdated is refused */
+    /* The zones and hosts for which repair waits, as "zone a, host h", or "". Some may be left off. */
+    char awaited[2 * (NAME_BYTES + ADDRESS_BYTES)];
+    struct node_set without_space; /* participants that have no room for a repair */
+    uint64_t replicas_left;        /* to be repaired or copied */
+    uint64_t repair_s;             /* an estimate of how long that takes; 0: unknown */
+    bool log_is_old;               /* rule 28: an old log is not served */
+    bool clock_is_behind_log;      /* rule 35: a time that the log has misdated is refused */
     bool is_state_full, is_label_memory_full;
     uint32_t near_limits;
     uint64_t user_tables; /* including those without a defect */

@@ -141,6 +141,8 @@ static void judge_participants(struct report *report)
         node_set_put(&one, i, true);
         node_set_put(&all, i, true);
         judge_node(report, &facts->participants[i], 0, &one);
+        add_if(report, facts->participants[i].is_online && node_set_has(&facts->without_space, i),
+               PROBLEM_repair_lacks_space, 0, &one);
         any_online |= facts->participants[i].is_online;
     }
     add_if(report, !any_online, PROBLEM_no_participants, 0, &all);
@@ -402,6 +404,8 @@ static bool has_condition(const struct report *report, enum problem_kind kind,
     const bool are_gone = count.all > 0 && count.gone == count.all;
     const bool are_replaceable = count_participants_in(problem, &facts->replaceable) == count.all;
 
+    if (strcmp(condition, "awaited") == 0)
+        return facts->awaited[0] != '\0';
     if (strcmp(condition, "gone") == 0)
         return are_gone;
     if (strcmp(condition, "gone_without_majority") == 0)
@@ -437,6 +441,8 @@ static void append_action(const struct report *report, enum problem_kind kind, s
             buf_append_str(out, "ID");
         else if (strcmp(name, "participant") == 0)
             buf_printf(out, "%" PRIu64, nodes.last_id);
+        else if (strcmp(name, "awaited") == 0)
+            buf_append_str(out, report->facts->awaited);
         else if (strcmp(name, "replicas") == 0)
             buf_printf(out, "%u", MIN(report->facts->participant_count, (unsigned)REPLICATION_MAX));
         else if (strcmp(name, "buckets") == 0)

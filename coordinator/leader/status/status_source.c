@@ -131,26 +131,13 @@ static void collect_coordinators(struct status_source *source, const struct coor
         add_coordinator(source, configured->list[i].id, configured->list[i].http, true);
 }
 
-/* Whether the participant sends heartbeats, or answers the pings of one that does. */
-static bool is_heard(const struct health *health, node_id id, uint64_t now_ms)
-{
-    for (const struct health_node *n = health->nodes; n < health->nodes + health->count; n++)
-        for (uint32_t i = 0; i < n->evidence.count; i++) {
-            const struct peer_report *peer = &n->evidence.peers[i];
-
-            if (peer->node == id && peer->round_trip_us != 0 &&
-                peer->silent_us < LATENCY_SILENT_US &&
-                health_heartbeat_age_ms(health, n->node, now_ms) < health->lease_ms / 2)
-                return true;
-        }
-    return health_has_lease(health, id, now_ms);
-}
-
 /* Returns whether the condition of any participant differs from that in the earlier facts. */
 static bool collect_participants(struct status_source *source, const struct participant_sets *sets)
 {
     struct status_facts *facts = &source->facts;
     const uint64_t now_ms = clock_monotonic_ms(source->context->clock);
+    const struct node_set pinged =
+        health_pinged(source->context->health, sets->participants, now_ms);
     bool changed = facts->participant_count != sets->participants->count;
 
     facts->participant_count = sets->participants->count;
@@ -173,7 +160,8 @@ static bool collect_participants(struct status_source *source, const struct part
             shares_address |= j != i && strcmp(sets->participants->list[j].rpc, info->rpc) == 0;
         node.is_reached = node.is_online ||
                           (!shares_address && answers_pings(source->context, true, info->node)) ||
-                          is_heard(source->context->health, info->node, now_ms);
+                          node_set_has(&pinged, i) ||
+                          health_has_lease(source->context->health, info->node, now_ms);
         node.silent_s = health_heartbeat_age_ms(source->context->health, info->node, now_ms) / 1000;
         changed |=
             old->id != node.id || old->is_online != node.is_online || old->is_full != node.is_full;
@@ -374,6 +362,45 @@ static void collect_repairs(struct status_source *source, const struct state *st
                              true);
         }
     }
+}
+
+/* Names the participant's zone if all of that is down, and otherwise its host. */
+static void name_outage(const struct status_facts *facts, const struct participants *participants,
+                        const struct participant_info *down, char *name, size_t size)
+{
+    const char *port = strrchr(down->rpc, ':');
+    bool is_zone = down->zone[0] != '\0';
+
+    for (uint32_t i = 0; is_zone && i < participants->count; i++)
+        is_zone = !facts->participants[i].is_online ||
+                  strcmp(participants->list[i].zone, down->zone) != 0;
+    if (is_zone)
+        (void)snprintf(name, size, "zone %s, ", down->zone);
+    else
+        (void)snprintf(name, size, "host %.*s, ", port != NULL ? (int)(port - down->rpc) : 0,
+                       down->rpc);
+}
+
+static void collect_repair_waits(struct status_source *source,
+                                 const struct participants *participants)
+{
+    const struct repair_waits *waits = &source->context->health->repair_waits;
+    struct status_facts *facts = &source->facts;
+    size_t length = 0;
+
+    facts->without_space = waits->without_space;
+    facts->awaited[0] = '\0';
+    for (uint32_t i = 0; i < participants->count; i++) {
+        char name[NAME_BYTES + ADDRESS_BYTES];
+
+        if (!node_set_has(&waits->awaited, i) || facts->participants[i].is_online)
+            continue;
+        name_outage(facts, participants, &participants->list[i], name, sizeof name);
+        if (strstr(facts->awaited, name) == NULL && length + strlen(name) < sizeof facts->awaited)
+            length = (size_t)(stpcpy(facts->awaited + length, name) - facts->awaited);
+    }
+    if (length > 0)
+        facts->awaited[length - strlen(", ")] = '\0';
 }
 
 static void collect_replaceable(struct status_source *source, const struct state *state,
@@ -708,6 +735,7 @@ const struct status_facts *status_source_facts(struct status_source *source)
     collect_freshness(source, &state->catalog, consensus->ops->elapsed_ms(consensus));
     collect_lost_values(source, &state->catalog, consensus->ops->elapsed_ms(consensus));
     collect_repairs(source, state);
+    collect_repair_waits(source, &state->participants);
     collect_replaceable(source, state, now_ms);
     collect_txns(source, state, consensus->ops->elapsed_ms(consensus));
     collect_jobs(source, state, consensus->ops->elapsed_ms(consensus));

@@ -541,8 +541,9 @@ static void add_partitions(struct txn_call *call, const struct msg_txn_begin *me
         catalog_table_by_id(&state_of(call)->catalog, message->planned_table);
 
     command.partitions.candidate_count =
-        health_candidates(call->manager->health, &state_of(call)->participants, call->arrived_ms,
-                          table != NULL ? table->replication : 0, command.partitions.candidates);
+        health_placement(call->manager->health, &state_of(call)->participants, call->arrived_ms,
+                         table != NULL ? table->replication : 0, table != NULL && table->write_all,
+                         command.partitions.candidates);
     command.partitions.auto_buckets = bucket_plan_new(
         state_of(call), &call->manager->health->reports, table, message->create.count);
     call->request.done = on_partitions_added;

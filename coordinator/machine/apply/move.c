@@ -132,12 +132,12 @@ static int check_remove(const struct state *state, const struct tablet *tablet, 
     unsigned others = tablet_healthy(tablet) & ~(1u << slot);
     if (replica->joining)
         return 0;
-    if ((unsigned)__builtin_popcount(others) < move_healthy_needed(tablet, slot))
+    if ((unsigned)__builtin_popcount(others) < move_healthy_needed(state, tablet, slot))
         return tg_fail(msg, TG_REFUSED,
                        "tablet %" PRIu64
                        " has %d healthy replicas without participant %u, but needs %u",
                        tablet->id, __builtin_popcount(others), replica->node,
-                       move_healthy_needed(tablet, slot));
+                       move_healthy_needed(state, tablet, slot));
     const struct txn *txn = move_blocker(state, tablet, slot);
     if (txn != NULL)
         return tg_fail(msg, TG_BUSY,

@@ -40,10 +40,11 @@ static bool load_needs(const struct txn_load *load, const struct tablet *tablet,
 }
 
 /* An acknowledged load needs no more copies than a committed one. */
-static unsigned copies_needed(const struct txn *txn, const struct txn_load *load,
-                              const struct tablet *tablet, unsigned slot)
+static unsigned copies_needed(const struct state *state, const struct txn *txn,
+                              const struct txn_load *load, const struct tablet *tablet,
+                              unsigned slot)
 {
-    return txn_load_is_acknowledged(txn, load) ? move_healthy_needed(tablet, slot)
+    return txn_load_is_acknowledged(txn, load) ? move_healthy_needed(state, tablet, slot)
                                                : tablet_replication(tablet);
 }
 
@@ -53,7 +54,7 @@ const struct txn *move_blocker(const struct state *state, const struct tablet *t
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
         for (uint32_t i = 0; i < txn->load_count; i++)
             if (load_needs(&txn->loads[i], tablet, slot,
-                           copies_needed(txn, &txn->loads[i], tablet, slot)))
+                           copies_needed(state, txn, &txn->loads[i], tablet, slot)))
                 return txn;
     return NULL;
 }
@@ -70,11 +71,25 @@ const struct txn *move_txn_below(const struct state *state, const struct tablet 
     return NULL;
 }
 
-unsigned move_healthy_needed(const struct tablet *tablet, unsigned slot)
+/* Whether the tablet has a surplus replica, and two that lag. It can get no further replica, so
+ * neither of the two could be replaced if the other had to be healthy first. */
+static bool has_lagging_surplus(const struct tablet *tablet)
+{
+    return count(tablet_all(tablet)) > tablet_replication(tablet) && tablet_joining(tablet) == 0 &&
+           count(tablet_lagging(tablet)) >= 2;
+}
+
+unsigned move_healthy_needed(const struct state *state, const struct tablet *tablet, unsigned slot)
 {
     unsigned replication = tablet_replication(tablet), target = tablet->table->replication;
+    if (!tablet->replicas[slot].lagging)
+        return replication;
     /* Otherwise a table could not be lowered to the replicas that have survived. */
-    return tablet->replicas[slot].lagging && target < replication ? target : replication;
+    if (target < replication)
+        return target;
+    if (state_has(state, FEATURE_REMOVE_LAGGING) && has_lagging_surplus(tablet))
+        return replication / 2 + 1;
+    return replication;
 }
 
 int move_check_decommission(const struct state *state, node_id node, uint32_t left,

@@ -15,7 +15,7 @@ const struct txn *move_blocker(const struct state *state, const struct tablet *t
 const struct txn *move_txn_below(const struct state *state, const struct tablet *tablet,
                                  unsigned copies);
 /* The healthy replicas that must remain if the one in this slot is removed; at least 1. */
-unsigned move_healthy_needed(const struct tablet *tablet, unsigned slot);
+unsigned move_healthy_needed(const struct state *state, const struct tablet *tablet, unsigned slot);
 /* Checks that the `left` remaining participants satisfy every table's replication_num. Returns 0 or
  * TG_REFUSED. */
 int move_check_decommission(const struct state *state, node_id node, uint32_t left,

@@ -57,6 +57,14 @@ uint8_t participants_zone(const struct participants *participants,
  * host of one without a zone is its zone. In a sum over the other replicas of a tablet, which is
  * below 16, one shared zone outweighs all shared hosts. */
 uint8_t participants_closeness(const struct participant_info *a, const struct participant_info *b);
+static inline bool closeness_shares_domain(uint8_t closeness)
+{
+    return closeness >= REPLICAS_MAX;
+}
+static inline bool closeness_shares_host(uint8_t closeness)
+{
+    return closeness % REPLICAS_MAX != 0;
+}
 /* Returns the participant's failure domain: its zone or, if it has none, its host. The number is the
  * position of the first participant in that domain, so it changes with the membership. */
 uint8_t participants_domain(const struct participants *participants,

@@ -720,7 +720,7 @@ static int propose_table(struct op_call *call, struct tg_errmsg *msg)
     create->replication = replication != 0 ? replication : replication_of_cluster(state);
     create->candidate_count =
         health_placement(call->context.health, &state->participants, op_now_ms(call),
-                         create->replication, create->candidates);
+                         create->replication, create->write_all, create->candidates);
     audit_note_init(&call->note, call->args.op->name, call->client, call->db, create->table);
     const int err = op_begin_growth(call, msg);
     if (err == 0)

@@ -12,11 +12,11 @@
 #include "sql/parser/ddl_alter.h"
 #include "sql/parser/ddl_index.h"
 
-static uint32_t find_candidates(const struct op_call *call, uint32_t replication,
+static uint32_t find_candidates(const struct op_call *call, uint32_t replication, bool write_all,
                                 node_id out[NODES_MAX])
 {
     return health_placement(call->context.health, &op_state(call)->participants, op_now_ms(call),
-                            replication, out);
+                            replication, write_all, out);
 }
 
 /* A new table can be loaded at once. Invalid properties are reported when the command is applied. */
@@ -74,7 +74,8 @@ static void build_create_table(const struct op_call *call, struct command *comma
     create->dynamic = stmt->dynamic;
     create->indexes = stmt->indexes;
     build_window(call, &create->window);
-    create->candidate_count = find_candidates(call, create->replication, create->candidates);
+    create->candidate_count =
+        find_candidates(call, create->replication, create->write_all, create->candidates);
     if (!stmt->has_auto_buckets)
         return;
     const struct table empty = {.has_auto_buckets = true,
@@ -300,8 +301,9 @@ static int propose_partitions(struct op_call *call, struct tg_errmsg *msg)
     if (command.type == COMMAND_PARTITION_DROP)
         command.partitions.recycle_s = call->context.recycle_bin_keep_s;
     const struct table *table = catalog_table_by_id(&op_state(call)->catalog, call->draft.table);
-    command.partitions.candidate_count = find_candidates(
-        call, table != NULL ? table->replication : 0, command.partitions.candidates);
+    command.partitions.candidate_count =
+        find_candidates(call, table != NULL ? table->replication : 0,
+                        table != NULL && table->write_all, command.partitions.candidates);
     command.partitions.auto_buckets = bucket_plan_new(
         op_state(call), &call->context.health->reports, table, stmt->partitions.count);
     return propose(call, &command, msg);

@@ -27,7 +27,8 @@ struct fixture {
     struct health health;
     struct move_options options;
     uint64_t now_ms;
-    node_id full; /* below its reserve, although over 10% of its disk is free */
+    node_id full;         /* below its reserve, although over 10% of its disk is free */
+    struct node_set down; /* by node id; these send no heartbeats */
     struct move_step steps[MOVE_STEPS_MAX];
     uint32_t count;
     struct move_planner planner;
@@ -107,9 +108,19 @@ static inline void report_sizes(struct fixture *f, struct msg_heartbeat *message
     message->disk_free_bytes = message->disk_total_bytes - bytes_on(f, node);
 }
 
-/* Advances time, with heartbeats from every node except `silent`. */
+static inline bool sends_heartbeats(const struct fixture *f, node_id node, node_id silent)
+{
+    return node != silent && (node >= NODES_MAX || !node_set_has(&f->down, node));
+}
+
+/* Advances time, with heartbeats from every node except `silent` and those that are down. A node that
+ * has a lease keeps it meanwhile. */
 static inline void advance(struct fixture *f, uint64_t ms, node_id silent)
 {
+    for (struct health_node *n = f->health.nodes; n < f->health.nodes + f->health.count; n++)
+        if (sends_heartbeats(f, n->node, silent) &&
+            health_has_lease(&f->health, n->node, f->now_ms))
+            n->renewed_ms = f->now_ms + ms;
     f->now_ms += ms;
     for (uint32_t i = 0; i < f->b.state.participants.count; i++) {
         struct msg_heartbeat message = {.node = f->b.state.participants.list[i].node, .epoch = 1};
@@ -117,7 +128,7 @@ static inline void advance(struct fixture *f, uint64_t ms, node_id silent)
         message.disk_reserve_bytes = message.node == f->full;
         if (f->sizes != NULL)
             report_sizes(f, &message);
-        if (message.node != silent)
+        if (sends_heartbeats(f, message.node, silent))
             assert_int_equal(health_record_heartbeat(&f->health, &message, f->now_ms), 0);
     }
 }
@@ -198,6 +209,20 @@ static inline void set_zones(struct fixture *f, const char *zones)
         participants->list[i].zone[0] = zones[i] == '-' ? '\0' : zones[i];
         snprintf(participants->list[i].rpc, ADDRESS_BYTES, "host%u:1", i);
     }
+}
+
+/* The same for hosts, after set_zones. */
+static inline void set_hosts(struct fixture *f, const char *hosts)
+{
+    for (uint32_t i = 0; hosts[i] != '\0'; i++)
+        snprintf(f->b.state.participants.list[i].rpc, ADDRESS_BYTES, "%c:%u", hosts[i], i + 1);
+}
+
+static inline void change_leader(struct fixture *f)
+{
+    move_planner_close(&f->planner);
+    f->planner = (struct move_planner){0};
+    health_reset(&f->health, f->now_ms);
 }
 
 static inline void assert_changed(struct fixture *f, const char *name, int replication)

@@ -56,13 +56,6 @@ static uint64_t fullest(const struct fixture *f)
     return 100 * most * f->b.state.participants.count / sum;
 }
 
-static void change_leader(struct fixture *f)
-{
-    move_planner_close(&f->planner);
-    f->planner = (struct move_planner){0};
-    health_reset(&f->health, f->now_ms);
-}
-
 static void assert_linear(struct fixture *f, const char *what, unsigned tablets, unsigned copies)
 {
     f->visits = f->plans = f->copies = 0;
@@ -72,7 +65,7 @@ static void assert_linear(struct fixture *f, const char *what, unsigned tablets,
     assert_in_range(f->copies, copies, copies + tablets / 20);
     assert_in_range(f->visits, tablets, 40 * tablets);
     assert_in_range(f->plans, 1, 20 + steps / 100);
-    assert_in_range(f->most_visits, 1, MOVE_VISITS_MAX + MOVES_MAX);
+    assert_in_range(f->most_visits, 1, MOVE_VISITS_MAX + MOVE_JOINING_MAX);
 }
 
 static void test_cost_per_move_is_constant(void **state)

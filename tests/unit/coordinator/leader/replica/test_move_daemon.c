@@ -36,6 +36,8 @@ static int setup(void **state)
     state_builder_participants(&builder, 4, 4);
     coordinator_scene_open_with(&f->scene, &builder);
     health_init(&f->health, LEASE_MS, clock_monotonic_ms(&f->scene.clock.clock));
+    for (struct msg_heartbeat message = {.node = 1, .epoch = 1}; message.node <= 4; message.node++)
+        assert_int_equal(health_record_heartbeat(&f->health, &message, f->health.since_ms), 0);
     f->scene.context.health = &f->health;
     f->scene.context.options = (struct daemon_options){.replace_dead_ms = 60000, .balance = true};
     f->daemon = daemon_open(&move_daemon, &f->scene.context);

@@ -49,7 +49,6 @@ static void test_concurrent_moves_limited(void **state)
     state_builder_participants(&f->b, 4, 5);
     advance(f, 3 * LEASE_MS, 0);
     plan(f);
-    assert_true(f->count <= MOVES_MAX / MOVE_COST_MAX);
     for (uint32_t i = 0; i < f->count; i++) {
         assert_int_equal(f->steps[i].action, MOVE_ADD);
         assert_true(++into[f->steps[i].node] <= MOVES_PER_NODE / MOVE_COST_MAX);
@@ -130,6 +129,7 @@ static void test_dead_node_replaced(void **state)
     table(f, "t", 6, 3);
     state_builder_participants(&f->b, 4, 4);
     f->options.balance = false;
+    advance(f, 0, 0);
     advance(f, LEASE_MS + 1, 1);
     plan(f);
     assert_int_equal(f->count, 0); /* it may come back */
@@ -259,13 +259,6 @@ static void test_excluded_target_backs_off(void **state)
     struct msg_heartbeat restarted = {.node = 4, .epoch = 2};
     assert_int_equal(health_record_heartbeat(&f->health, &restarted, f->now_ms), 0);
     assert_null(health_target_error(&f->health, 4, f->now_ms));
-}
-
-/* The same for hosts, after set_zones. */
-static void set_hosts(struct fixture *f, const char *hosts)
-{
-    for (uint32_t i = 0; hosts[i] != '\0'; i++)
-        snprintf(f->b.state.participants.list[i].rpc, ADDRESS_BYTES, "%c:%u", hosts[i], i + 1);
 }
 
 static void assert_hosts(struct fixture *f, int hosts)
@@ -581,6 +574,7 @@ static void test_replacing_comes_before_growing(void **state)
     table(f, "t", 1, 3);
     state_builder_participants(&f->b, 4, 4);
     assert_int_equal(state_builder_replication(&f->b, "large", 2), 0);
+    advance(f, 0, 0);
     advance(f, REPLACE_MS, 1);
     plan(f);
     assert_int_equal(f->steps[0].reason, MOVE_DEAD);

@@ -151,6 +151,7 @@ static void expect_problems_of_objects(void)
     CASE(o->health.under_replicated = defect, FINE " tables_under_replicated");
     CASE((o->in_recycle_bin = o->is_for_admins = true, o->health.without_quorum = defect),
          FINE " recycle_bin_under_replicated");
+    CASE(node_set_put(&f.without_space, 1, true), FINE " repair_lacks_space");
     CASE(o->health.disputed = defect, FINE " replicas_differ");
     CASE(o->has_lost_rows = true, FINE " precommitted_rows_lost");
     CASE(o->is_overloaded = true, "partial working tables_overloaded");
