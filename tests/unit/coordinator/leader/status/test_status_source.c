@@ -22,6 +22,7 @@ enum { LEASE_MS = 5000, NOW_MS = 1000000 };
 
 static struct state_builder b;
 static node_id offline;
+static struct repair_waits repair_waits;
 static tablet_id overloaded; /* on all participants */
 static char json[16 * 1024];
 
@@ -30,6 +31,7 @@ static int setup(void **state)
     (void)state;
     offline = 0;
     overloaded = 0;
+    repair_waits = (struct repair_waits){0};
     state_builder_init(&b);
     state_builder_participants(&b, 1, 3);
     return state_builder_db(&b, "d");
@@ -81,6 +83,7 @@ static void expect(const char *loads, const char *reads)
     fake_clock_advance_ms(&clock, NOW_MS - clock_monotonic_ms(&clock.clock));
     health_init(&health, LEASE_MS, 0);
     send_heartbeats(&health);
+    health.repair_waits = repair_waits;
     struct fake_consensus *fake = fake_consensus_open(&clock.clock);
     const struct state empty = *fake_consensus_state(fake);
     static const struct peer_table no_peers;
@@ -136,6 +139,24 @@ static void test_too_few_participants(void **state)
     }
     expect("failing", "working");
     assert_non_null(strstr(json, "ALTER TABLE d.t SET (\\\"replication_num\\\" = \\\"1\\\")"));
+}
+
+static void test_awaited_zone_or_host_is_named(void **state)
+{
+    struct participant_info *list = b.state.participants.list;
+
+    (void)state;
+    create(3, NULL);
+    offline = 3;
+    expect("working", "working");
+    assert_null(strstr(json, "Repair waits"));
+    node_set_put(&repair_waits.awaited, 2, true);
+    strcpy(list[2].zone, "east");
+    expect("working", "working");
+    assert_non_null(strstr(json, "Repair waits for zone east to return"));
+    strcpy(list[1].zone, "east");
+    expect("working", "working");
+    assert_non_null(strstr(json, "Repair waits for host 127.0.0.1 to return"));
 }
 
 static void test_dropped_partition_fails_nothing(void **state)
@@ -226,10 +247,10 @@ int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_quorum_is_that_of_the_tablet),    TEST(test_too_few_participants),
-        TEST(test_dropped_partition_fails_nothing), TEST(test_recycle_bin_fails_nothing),
-        TEST(test_back_pressure_fails_loads),       TEST(test_transaction_limit_fails_loads),
-        TEST(test_limits_over_a_lifetime),
+        TEST(test_quorum_is_that_of_the_tablet),  TEST(test_too_few_participants),
+        TEST(test_awaited_zone_or_host_is_named), TEST(test_dropped_partition_fails_nothing),
+        TEST(test_recycle_bin_fails_nothing),     TEST(test_back_pressure_fails_loads),
+        TEST(test_transaction_limit_fails_loads), TEST(test_limits_over_a_lifetime),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
