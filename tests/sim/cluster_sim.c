@@ -61,7 +61,7 @@ enum {
 struct cluster {
     struct sim_net net;
     struct sim_coordinator *coordinators[SIM_COORDINATORS];
-    struct sim_participant participants[SIM_PARTICIPANTS];
+    struct sim_participant participants[SIM_PARTICIPANTS_MAX];
     struct sim_setup setup;
     struct sim_nemesis nemesis;
     struct sim_nodes nodes;
@@ -82,7 +82,7 @@ static void on_raft_event(void *data, unsigned i)
 static uint64_t raft_delay_us(void *data, unsigned from, unsigned to)
 {
     return from == to ? sim_fault_sync_us(data, (int)from)
-                      : sim_fault_link_us(data, (int)from, (int)to);
+                      : sim_net_extra_delay_us(data, (int)from, (int)to);
 }
 
 static void on_applied(void *data, unsigned i)
@@ -159,6 +159,12 @@ static void on_copies_timer(void *data)
 
 /* ---- phases ---- */
 
+static struct sim_layout layout_of(const struct cluster_sim_options *options)
+{
+    return options->layout.participants > 0 ? options->layout
+                                            : (struct sim_layout){4, SIM_ONE_HOST};
+}
+
 static void cluster_open(struct cluster *cluster, const struct cluster_sim_options *options,
                          struct cluster_sim_result *result)
 {
@@ -167,6 +173,10 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     memset(result, 0, sizeof *result);
     cluster->net.options = options;
     cluster->net.result = result;
+    cluster->net.layout = layout_of(options);
+    cluster->net.participant_count = cluster->net.layout.participants + SIM_ADDED_PARTICIPANTS;
+    cluster->net.node_count = sim_node(cluster->net.participant_count);
+    TG_CHECK(cluster->net.participant_count <= SIM_PARTICIPANTS_MAX);
     cluster->net.coordinators = cluster->coordinators;
     cluster->net.participants = cluster->participants;
     cluster->net.settling = sim_net_is_scripted(&cluster->net);
@@ -178,7 +188,7 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     mem_raft_set_turn(cluster->net.mem, on_raft_event, cluster);
     mem_raft_set_delay(cluster->net.mem, raft_delay_us, &cluster->net);
     cluster->net.traffic = sim_traffic_open(&cluster->net);
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++) {
+    for (unsigned i = 0; i < cluster->net.participant_count; i++) {
         sim_participant_init(&cluster->participants[i], &cluster->net, i + 1, cluster->participants,
                              cluster->coordinators);
         sim_disk_set_ignore_sync(cluster->participants[i].disk,
@@ -202,7 +212,7 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     sim_nodes_init(&cluster->nodes, &cluster->net, cluster->coordinators, cluster->participants);
     sim_loss_init(&cluster->loss, &cluster->net, cluster->coordinators, cluster->participants,
                   cluster->check);
-    for (unsigned i = 0; i < sim_net_initial_participants(&cluster->net); i++)
+    for (unsigned i = 0; i < cluster->net.layout.participants; i++)
         cluster->net.participant_present[i] = true;
     for (unsigned i = 0; i < SIM_INITIAL_COORDINATORS; i++) {
         cluster->net.coordinator_present[i] = true;
@@ -264,7 +274,7 @@ static void cluster_work(struct cluster *cluster)
 
 static bool cluster_has_joined(const struct cluster *cluster)
 {
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < cluster->net.participant_count; i++)
         if (cluster->net.participant_present[i] &&
             (!cluster->participants[i].up || cluster->participants[i].epoch == 0))
             return false;
@@ -336,7 +346,7 @@ static void cluster_end_precommits(struct cluster *cluster)
     struct sim_net *net = &cluster->net;
     const bool replaces_disks = net->options->seed % 4 == 2 && !sim_net_loses_copies(net);
     cluster_wait_precommits_repaired(cluster);
-    for (unsigned i = 0; replaces_disks && i < SIM_INITIAL_PARTICIPANTS; i++) {
+    for (unsigned i = 0; replaces_disks && i < cluster->net.layout.participants; i++) {
         if (!net->participant_present[i] || net->result->failure[0] != '\0')
             continue;
         net->result->wipes++;
@@ -378,7 +388,7 @@ static void cluster_settle(struct cluster *cluster)
 
 static bool cluster_has_corruption(const struct cluster *cluster)
 {
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < cluster->net.participant_count; i++)
         if (cluster->participants[i].up && cluster->participants[i].core.corruption.count > 0)
             return true;
     return false;
@@ -401,7 +411,8 @@ static void cluster_check_runs(struct cluster *cluster)
 {
     struct sim_world *world = &cluster->net.world;
     uint64_t until = world->now_us + SETTLE_US_MAX;
-    for (unsigned i = 0; i < SIM_PARTICIPANTS && cluster->net.result->failure[0] == '\0'; i++) {
+    for (unsigned i = 0;
+         i < cluster->net.participant_count && cluster->net.result->failure[0] == '\0'; i++) {
         const char *problem = NULL;
         while (cluster->net.participant_present[i] &&
                (problem = sim_check_runs(&cluster->participants[i])) != NULL &&
@@ -437,7 +448,8 @@ static void cluster_finish(struct cluster *cluster)
     /* Wait until corruption is repaired. One seed in four skips the reads, so that only the
      * scrubber can detect it. It adds more, because compaction has come across most of the earlier. */
     uint64_t seed = cluster->net.options->seed;
-    struct sim_participant *corrupt = &cluster->participants[seed % SIM_INITIAL_PARTICIPANTS];
+    struct sim_participant *corrupt =
+        &cluster->participants[seed % cluster->net.layout.participants];
     if (seed % 4 != 3) {
         sim_rot_expose(corrupt);
         cluster_read_all(cluster, false);
@@ -474,7 +486,7 @@ static void cluster_close(struct cluster *cluster)
         if (sim_coordinator_is_up(cluster->coordinators[i]))
             sim_coordinator_crash(cluster->coordinators[i]);
     sim_world_run(&cluster->net.world, 1000);
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < cluster->net.participant_count; i++)
         sim_participant_collect_stats(&cluster->participants[i]);
     const struct mem_raft_stats *raft = mem_raft_stats(cluster->net.mem);
     result->snapshots = raft->snapshots;
@@ -498,7 +510,7 @@ static void cluster_close(struct cluster *cluster)
     sim_check_close(cluster->check);
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
         sim_coordinator_close(cluster->coordinators[i]);
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++) {
+    for (unsigned i = 0; i < cluster->net.participant_count; i++) {
         const struct sim_disk_stats *disk = sim_disk_stats(cluster->participants[i].disk);
         result->lost_sectors += disk->sectors_lost;
         result->syncs += disk->syncs;

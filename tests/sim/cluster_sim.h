@@ -25,11 +25,25 @@ enum { SIM_ARCHIVE_KEEP_MS = 5000 };
 
 struct sim_net;
 
+/* Participant i and coordinator i, counted from 0, are in failure domain i % SIM_DOMAINS. */
+enum { SIM_DOMAINS = 3 };
+
+enum sim_domain_kind {
+    SIM_ONE_HOST, /* no zones, so all nodes are in domain 0 */
+    SIM_ZONES,    /* each node has a zone, and each participant a host of its own */
+    SIM_HOSTS     /* no zones; the participants of a domain share a host */
+};
+
+struct sim_layout {
+    unsigned participants; /* at the start; at most 12 */
+    enum sim_domain_kind domains;
+};
+
 /* Takes the place of the random workload, the faults and the model of rows. Nodes have their default
  * options, and the tables unique keys. */
 struct sim_script {
-    unsigned participants;
     uint64_t round_trip_us, sync_us; /* on average */
+    uint64_t domain_round_trip_us;   /* added between nodes in different domains */
     /* Called when the tables exist. Reports to sim_net_fail(). */
     void (*run)(struct sim_net *net, const void *data);
     const void *data;
@@ -37,8 +51,9 @@ struct sim_script {
 
 struct cluster_sim_options {
     uint64_t seed;
-    uint64_t span_us;    /* maximum duration of the workload */
-    unsigned operations; /* maximum number of client operations */
+    struct sim_layout layout; /* if zeroed, four participants on one host */
+    uint64_t span_us;         /* maximum duration of the workload */
+    unsigned operations;      /* maximum number of client operations */
     bool inject_faults;
     bool sick_node;       /* one node has a lasting fault, from long before the other faults */
     bool steady_recovery; /* loads continue after the faults, until all replicas are healthy */

@@ -348,7 +348,7 @@ static void record_version(struct sim_check *check, const struct state *state,
 /* Only published versions may be flushed. Call before the model advances. */
 static void check_flushed(struct sim_check *check, const struct check_table *model)
 {
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < check->net->participant_count; i++)
         for (unsigned bucket = 0; bucket < model->tablet_count && check->participants[i].up;
              bucket++) {
             struct tablet_state state;

@@ -438,7 +438,7 @@ static void check_leaks_of(struct sim_check *check, struct sim_participant *part
 
 void sim_check_leaks(struct sim_check *check)
 {
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < check->net->participant_count; i++)
         if (check->net->participant_present[i])
             check_leaks_of(check, &check->participants[i]);
 }

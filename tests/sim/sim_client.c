@@ -531,7 +531,8 @@ static void on_retry(void *data)
 {
     struct sim_retry retry = *(struct sim_retry *)data;
     struct sim_clients *clients = retry.clients;
-    unsigned ingest = (unsigned)sim_world_below(&clients->net->world, SIM_PARTICIPANTS);
+    unsigned ingest =
+        (unsigned)sim_world_below(&clients->net->world, clients->net->participant_count);
     free(data);
     clients->in_flight--;
     if ((clients->net->settling && !retry.is_late) || clients->count + 2 > SIM_LOADS_MAX ||
@@ -577,7 +578,7 @@ static void load_follow(const struct sim_load *load)
 void sim_clients_load(struct sim_clients *clients)
 {
     struct sim_world *world = &clients->net->world;
-    unsigned ingest = (unsigned)sim_world_below(world, SIM_PARTICIPANTS);
+    unsigned ingest = (unsigned)sim_world_below(world, clients->net->participant_count);
     enum sim_load_kind kind = (enum sim_load_kind)sim_world_below(world, SIM_KINDS);
     uint32_t label = clients->count;
     if (clients->net->settling || clients->count + 2 > SIM_LOADS_MAX ||
@@ -589,7 +590,7 @@ void sim_clients_load(struct sim_clients *clients)
         load_2pc(load, "begin", on_begun_2pc);
     else
         load_begin(load);
-    unsigned other = (unsigned)sim_world_below(world, SIM_PARTICIPANTS);
+    unsigned other = (unsigned)sim_world_below(world, clients->net->participant_count);
     if (kind != SIM_DUPLICATE || clients->participants[other].epoch == 0)
         return;
     load = load_open(clients, kind, other, label);
@@ -611,7 +612,7 @@ struct sim_clients *sim_clients_open(struct sim_net *net, struct sim_coordinator
     clients->check = check;
     clients->history = calloc(SIM_LOADS_MAX, sizeof *clients->history);
     TG_CHECK(clients->history != NULL);
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++) {
+    for (unsigned i = 0; i < net->participant_count; i++) {
         participants[i].died = on_participant_died;
         participants[i].data = clients;
     }

@@ -190,7 +190,8 @@ static void network_call(struct network *network, struct network_node to, uint16
                                     ? held_us + PARTICIPANT_TIMEOUT_US
                                     : timeout_ms * 1000;
     struct buf none = BUF_INIT;
-    TG_CHECK(to.id >= 1 && to.id <= (to_participant ? SIM_PARTICIPANTS : SIM_COORDINATORS));
+    TG_CHECK(to.id >= 1 &&
+             to.id <= (to_participant ? coordinator->net->participant_count : SIM_COORDINATORS));
     *call = (struct sim_outgoing){coordinator, coordinator->incarnation, done, data,
                                   coordinator->asking};
     if (to_participant)
@@ -323,7 +324,8 @@ void sim_coordinator_turn(struct sim_coordinator *coordinator)
 static void note_lost_pins(struct sim_coordinator *coordinator)
 {
     uint64_t now_ms = clock_monotonic_ms(&coordinator->clock.clock);
-    for (node_id node = 1; node <= SIM_PARTICIPANTS && sim_coordinator_is_leader(coordinator);
+    for (node_id node = 1;
+         node <= coordinator->net->participant_count && sim_coordinator_is_leader(coordinator);
          node++)
         if (participants_find(&coordinator->raft.state.participants, node) == NULL ||
             !health_has_lease(&coordinator->core.health, node, now_ms))
@@ -482,6 +484,8 @@ static void open_core(struct sim_coordinator *coordinator)
             sim_coordinator_info(k, &options.configured.list[options.configured.count++]);
     coordinator_core_init(&coordinator->core, &options);
     coordinator_core_open(&coordinator->core, &env);
+    snprintf(coordinator->core.dispatch.zone, sizeof coordinator->core.dispatch.zone, "%s",
+             sim_net_zone(net, (int)coordinator->i));
     if (net->options->mutant == MUTANT_NEVER_MOVES)
         coordinator_core_daemon(&coordinator->core, &move_daemon)->type = &idle;
 }

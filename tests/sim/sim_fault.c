@@ -18,7 +18,7 @@ enum sim_fault_kind sim_fault_of(const struct sim_net *net, int node)
 uint64_t sim_faults_end_us(const struct sim_net *net)
 {
     uint64_t us = net->world.now_us;
-    for (int node = 0; node < SIM_NODES; node++)
+    for (int node = 0; node < net->node_count; node++)
         us = MAX(us, net->faults[node].until_us);
     return us;
 }
@@ -52,7 +52,11 @@ static uint64_t link_us(struct sim_net *net, int node, int other)
     if (sim_fault_of(net, node) == SIM_NO_FAULT)
         return 0;
     const struct sim_node_fault *f = &net->faults[node];
+    const bool stops_process = f->fault.kind == SIM_PAUSES || f->fault.kind == SIM_POWERED_OFF;
     uint64_t us = 0;
+    if (f->is_of_domain && !stops_process &&
+        sim_net_domain(net, other) == sim_net_domain(net, node))
+        return 0;
     switch (f->fault.kind) {
     case SIM_SLOW_LINK:
         return amount_us(f) / 2;
@@ -68,6 +72,8 @@ static uint64_t link_us(struct sim_net *net, int node, int other)
     case SIM_CUT_FROM_PEER:
     case SIM_CUT_FROM_LEADER:
         return other == f->peer ? remaining_us(f) : 0;
+    case SIM_CUT_FROM_DOMAIN:
+        return sim_net_domain(net, other) == (int)f->fault.amount ? remaining_us(f) : 0;
     case SIM_CUT_FROM_PARTICIPANTS:
         return other >= SIM_COORDINATORS ? remaining_us(f) : 0;
     case SIM_CUT_FROM_COORDINATORS:
@@ -147,18 +153,22 @@ static int leader_or_any(struct sim_net *net)
 
 static int peer_of(const struct sim_net *net, int node)
 {
-    return node < SIM_COORDINATORS ? (int)sim_net_next_coordinator(net, (unsigned)node)
-                                   : sim_node(node == sim_node(0));
+    if (node < SIM_COORDINATORS)
+        return (int)sim_net_next_coordinator(net, (unsigned)node);
+    if (net->layout.domains == SIM_ONE_HOST)
+        return sim_node(node == sim_node(0));
+    return sim_node(sim_net_domain(net, node) == 0); /* in another domain */
 }
 
-void sim_fault_begin(struct sim_net *net, int node, struct sim_fault fault, uint64_t span_us)
+static void begin(struct sim_net *net, int node, struct sim_fault fault, uint64_t span_us,
+                  bool is_of_domain)
 {
     struct sim_node_fault *f = &net->faults[node];
     const uint64_t now_us = net->world.now_us;
     if (sim_fault_of(net, node) != SIM_NO_FAULT)
         return;
     const int peer = fault.kind == SIM_CUT_FROM_LEADER ? leader_or_any(net) : peer_of(net, node);
-    *f = (struct sim_node_fault){fault, net, node, peer, now_us, now_us + span_us};
+    *f = (struct sim_node_fault){fault, net, node, peer, now_us, now_us + span_us, is_of_domain};
     net->result->lasting_faults++;
     sim_world_trace(&net->world, "lasting fault node=%d kind=%d amount=%u until=%lu", node,
                     fault.kind, fault.amount, f->until_us);
@@ -172,6 +182,30 @@ void sim_fault_begin(struct sim_net *net, int node, struct sim_fault fault, uint
     }
 }
 
+void sim_fault_begin(struct sim_net *net, int node, struct sim_fault fault, uint64_t span_us)
+{
+    begin(net, node, fault, span_us, false);
+}
+
+void sim_fault_begin_domain(struct sim_net *net, int domain, enum sim_fault_scope scope,
+                            struct sim_fault fault, uint64_t span_us)
+{
+    for (int node = 0; node < net->node_count; node++) {
+        const bool is_in_scope = node < SIM_COORDINATORS ? scope == SIM_WITH_COORDINATORS
+                                                         : fault.kind != SIM_CLOCK_BEHIND;
+        if (is_in_scope && sim_net_is_present(net, node) && sim_net_domain(net, node) == domain)
+            begin(net, node, fault, span_us, true);
+    }
+}
+
+void sim_fault_cut_domains(struct sim_net *net, int a, int b, uint64_t span_us)
+{
+    sim_fault_begin_domain(net, a, SIM_WITH_COORDINATORS,
+                           (struct sim_fault){SIM_CUT_FROM_DOMAIN, (unsigned)b}, span_us);
+    sim_fault_begin_domain(net, b, SIM_WITH_COORDINATORS,
+                           (struct sim_fault){SIM_CUT_FROM_DOMAIN, (unsigned)a}, span_us);
+}
+
 void sim_fault_begin_random(struct sim_net *net, uint64_t span_us)
 {
     static const struct sim_fault worst[] = {
@@ -181,9 +215,9 @@ void sim_fault_begin_random(struct sim_net *net, uint64_t span_us)
     struct sim_world *world = &net->world;
     struct sim_fault fault = worst[sim_world_below(world, sizeof worst / sizeof *worst)];
     fault.amount >>= sim_world_below(world, 4);
-    const unsigned who = (unsigned)sim_world_below(world, SIM_INITIAL_PARTICIPANTS + 2);
-    const int node = who < SIM_INITIAL_PARTICIPANTS    ? sim_node(who)
-                     : who == SIM_INITIAL_PARTICIPANTS ? leader_or_any(net)
+    const unsigned who = (unsigned)sim_world_below(world, net->layout.participants + 2);
+    const int node = who < net->layout.participants    ? sim_node(who)
+                     : who == net->layout.participants ? leader_or_any(net)
                                                        : (int)sim_net_any_coordinator(net);
     sim_fault_begin(net, node, fault, span_us);
 }

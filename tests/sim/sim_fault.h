@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lasting faults of one node. The end of a fault is known when it begins, so its effect on a
+/* Lasting faults of a node or a failure domain. The end of a fault is known when it begins, so its effect on a
  * message or sync is a delay that can be computed at once. As over TCP, a link that loses packets
  * or is down delays messages, and tells neither side. */
 #ifndef TG_TESTS_SIM_SIM_FAULT_H
@@ -21,6 +21,7 @@ enum sim_fault_kind {
     SIM_CUT_FROM_COORDINATORS,
     SIM_CUT_FROM_ALL,    /* other nodes; clients still reach it */
     SIM_CUT_FROM_LEADER, /* from the coordinator that leads when the fault begins */
+    SIM_CUT_FROM_DOMAIN, /* from all nodes of domain `amount` */
     SIM_KILLED,
     SIM_POWERED_OFF, /* killed, and its connections are not reset */
     SIM_CLOCK_BEHIND /* of a coordinator, by `amount` ms */
@@ -39,10 +40,20 @@ struct sim_node_fault {
     struct sim_net *net;
     int node, peer;
     uint64_t from_us, until_us;
+    bool is_of_domain; /* links within the domain are not affected */
 };
 
 /* Nodes are indexes in the network. Does nothing if the node still has a fault. */
 void sim_fault_begin(struct sim_net *net, int node, struct sim_fault fault, uint64_t span_us);
+
+enum sim_fault_scope { SIM_PARTICIPANTS_ONLY, SIM_WITH_COORDINATORS };
+
+/* Begins the fault on each present node of a domain (sim_net_domain) that has none. A fault of links
+ * affects only those that leave the domain, including those to clients. */
+void sim_fault_begin_domain(struct sim_net *net, int domain, enum sim_fault_scope scope,
+                            struct sim_fault fault, uint64_t span_us);
+/* Cuts all links between two domains. The nodes of both, coordinators included, count as faulty. */
+void sim_fault_cut_domains(struct sim_net *net, int a, int b, uint64_t span_us);
 /* Begins a fault that leaves the process running, on a random node. */
 void sim_fault_begin_random(struct sim_net *net, uint64_t span_us);
 /* The node's fault at this moment. Accepts SIM_CLIENT. */

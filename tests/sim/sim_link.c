@@ -269,7 +269,7 @@ void rpc_link_init(struct rpc_link *link, struct loop *loop, const char *secret,
     *link = (struct rpc_link){.loop = loop, .handlers = handlers, .data = data};
 }
 
-static int find_server(const char *address)
+static int find_server(const struct sim_net *net, const char *address)
 {
     struct coordinator_info info;
     char peer[ADDRESS_BYTES];
@@ -278,8 +278,8 @@ static int find_server(const char *address)
         if (strcmp(address, info.rpc) == 0)
             return (int)i;
     }
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
-        if (strcmp(address, sim_participant_address(i + 1, peer)) == 0)
+    for (unsigned i = 0; i < net->participant_count; i++)
+        if (strcmp(address, sim_participant_address(&net->participants[i], peer)) == 0)
             return sim_node(i);
     TG_NOT_REACHED();
 }
@@ -287,10 +287,11 @@ static int find_server(const char *address)
 void rpc_link_connect(struct rpc_link *link, const char *address)
 {
     struct connection *connection = tg_must_malloc(sizeof *connection);
+    struct sim_participant *client = fiber_current_process()->data;
     *connection = (struct connection){.link = link,
                                       .loop = link->loop,
-                                      .client = fiber_current_process()->data,
-                                      .server = find_server(address),
+                                      .client = client,
+                                      .server = find_server(client->net, address),
                                       .references = 1};
     link->stream.data = connection;
     send_frame(frame_open(connection, HANDSHAKE, 0), TO_SERVER, 0);

@@ -65,7 +65,7 @@ static void inject_loss(struct sim_loss *loss)
             loss->net->participant_present[tablet->replicas[i].node - 1])
             *(chance(loss, 700) ? &wiped : &unverified) |= 1u << tablet->replicas[i].node;
     sim_check_expect_loss(loss->check, wiped, forces(loss));
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < loss->net->participant_count; i++)
         if ((wiped >> loss->participants[i].node & 1) != 0)
             sim_participant_wipe(&loss->participants[i]);
         else if ((unverified >> loss->participants[i].node & 1) != 0)

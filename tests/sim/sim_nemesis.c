@@ -25,6 +25,17 @@ static unsigned below(struct sim_nemesis *nemesis, unsigned bound)
     return (unsigned)sim_world_below(world_of(nemesis), bound);
 }
 
+/* These two may return a node that is not present. */
+static int any_node(struct sim_nemesis *nemesis)
+{
+    return (int)below(nemesis, (unsigned)nemesis->net->node_count);
+}
+
+static unsigned any_participant(struct sim_nemesis *nemesis)
+{
+    return below(nemesis, nemesis->net->participant_count);
+}
+
 /* ---- partitions ---- */
 
 static int leader_node(struct sim_nemesis *nemesis)
@@ -43,28 +54,27 @@ static void cut_pair(struct sim_nemesis *nemesis, int a, int b)
 
 static void isolate(struct sim_nemesis *nemesis, int node)
 {
-    for (int i = 0; i < SIM_NODES; i++)
+    for (int i = 0; i < nemesis->net->node_count; i++)
         cut_pair(nemesis, node, i);
 }
 
 static void cut_halves(struct sim_nemesis *nemesis)
 {
-    bool side[SIM_NODES];
-    for (int i = 0; i < SIM_NODES; i++)
+    bool side[SIM_NODES_MAX];
+    for (int i = 0; i < nemesis->net->node_count; i++)
         side[i] = chance(nemesis, 500);
-    for (int a = 0; a < SIM_NODES; a++)
-        for (int b = 0; b < SIM_NODES; b++)
+    for (int a = 0; a < nemesis->net->node_count; a++)
+        for (int b = 0; b < nemesis->net->node_count; b++)
             sim_net_cut(nemesis->net, a, b, side[a] != side[b]);
 }
 
 /* Every node sees a different majority. */
 static void cut_ring(struct sim_nemesis *nemesis)
 {
-    int ring[SIM_NODES];
+    int ring[SIM_NODES_MAX];
     int count = 0;
-    for (int i = 0; i < SIM_NODES; i++)
-        if (i >= SIM_COORDINATORS ? nemesis->net->participant_present[i - SIM_COORDINATORS]
-                                  : nemesis->net->coordinator_present[i])
+    for (int i = 0; i < nemesis->net->node_count; i++)
+        if (sim_net_is_present(nemesis->net, i))
             ring[count++] = i;
     for (unsigned i = (unsigned)count; i-- > 1;) {
         unsigned k = below(nemesis, i + 1);
@@ -81,9 +91,9 @@ static void cut_ring(struct sim_nemesis *nemesis)
 
 static void cut_one_way(struct sim_nemesis *nemesis)
 {
-    int node = (int)below(nemesis, SIM_NODES);
+    int node = any_node(nemesis);
     bool out = chance(nemesis, 500);
-    for (int i = 0; i < SIM_NODES; i++)
+    for (int i = 0; i < nemesis->net->node_count; i++)
         if (chance(nemesis, 700))
             sim_net_cut(nemesis->net, out ? node : i, out ? i : node, true);
 }
@@ -91,14 +101,14 @@ static void cut_one_way(struct sim_nemesis *nemesis)
 static void cut_roles(struct sim_nemesis *nemesis)
 {
     for (int c = 0; c < SIM_COORDINATORS; c++)
-        for (int p = SIM_COORDINATORS; p < SIM_NODES; p++)
+        for (int p = SIM_COORDINATORS; p < nemesis->net->node_count; p++)
             if (chance(nemesis, 600))
                 cut_pair(nemesis, c, p);
 }
 
 static void cut_participants(struct sim_nemesis *nemesis)
 {
-    for (int a = SIM_COORDINATORS; a < SIM_NODES; a++)
+    for (int a = SIM_COORDINATORS; a < nemesis->net->node_count; a++)
         for (int b = SIM_COORDINATORS; b < a; b++)
             if (chance(nemesis, 500))
                 cut_pair(nemesis, a, b);
@@ -109,7 +119,7 @@ static void partition(struct sim_nemesis *nemesis)
     unsigned shape = below(nemesis, 7);
     switch (shape) {
     case 0:
-        isolate(nemesis, (int)below(nemesis, SIM_NODES));
+        isolate(nemesis, any_node(nemesis));
         break;
     case 1:
         cut_halves(nemesis);
@@ -153,7 +163,7 @@ static void on_swizzle(void *data)
         }
     bool cut = nemesis->swizzle_at < count;
     int node = nemesis->swizzled[nemesis->swizzle_at % count];
-    for (int i = 0; i < SIM_NODES; i++) {
+    for (int i = 0; i < nemesis->net->node_count; i++) {
         sim_net_cut(nemesis->net, node, i, cut);
         sim_net_cut(nemesis->net, i, node, cut);
     }
@@ -167,7 +177,7 @@ static void swizzle(struct sim_nemesis *nemesis)
     if (nemesis->swizzling)
         return;
     nemesis->swizzle_count = 0;
-    for (int i = 0; i < SIM_NODES; i++)
+    for (int i = 0; i < nemesis->net->node_count; i++)
         if (chance(nemesis, 500))
             nemesis->swizzled[nemesis->swizzle_count++] = i;
     if (nemesis->swizzle_count == 0)
@@ -192,7 +202,7 @@ static void randomize_latency_and_loss(struct sim_nemesis *nemesis)
     net->loss_permille = chance(nemesis, 500) ? 0 : 80;
     net->repeat_permille = chance(nemesis, 500) ? 0 : 100;
     net->delay_us_max = sim_world_between(world, 500, 60000);
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < nemesis->net->participant_count; i++)
         sim_disk_set_speed(nemesis->participants[i].disk, 50,
                            sim_world_between(world, 100, chance(nemesis, 200) ? 40000 : 4000));
 }
@@ -211,7 +221,7 @@ static void set_normal_speed(struct sim_nemesis *nemesis)
         script != NULL ? 3 * net->delay_us_min : link_us[choice % 4];
     raft->disk_us_min = script != NULL ? script->sync_us / 2 : 50;
     raft->disk_us_max = script != NULL ? 3 * raft->disk_us_min : sync_us[choice % 3];
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < nemesis->net->participant_count; i++)
         sim_disk_set_speed(nemesis->participants[i].disk, raft->disk_us_min, raft->disk_us_max);
 }
 
@@ -247,7 +257,7 @@ static void crash_all(struct sim_nemesis *nemesis)
     for (unsigned i = 0; i < SIM_COORDINATORS && who != 0; i++)
         if (sim_coordinator_is_up(nemesis->coordinators[i]))
             sim_coordinator_crash(nemesis->coordinators[i]);
-    for (unsigned i = 0; i < SIM_PARTICIPANTS && who != 1; i++)
+    for (unsigned i = 0; i < nemesis->net->participant_count && who != 1; i++)
         if (nemesis->participants[i].process.alive)
             sim_participant_crash(&nemesis->participants[i], loss);
 }
@@ -260,7 +270,7 @@ static void restart_some(struct sim_nemesis *nemesis)
         if (nemesis->net->coordinator_present[i] &&
             sim_coordinator_is_down(nemesis->coordinators[i]) && chance(nemesis, permille))
             sim_coordinator_boot(nemesis->coordinators[i]);
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < nemesis->net->participant_count; i++)
         if (nemesis->net->participant_present[i] && !nemesis->participants[i].process.alive &&
             chance(nemesis, permille))
             sim_participant_start(&nemesis->participants[i]);
@@ -270,7 +280,7 @@ static void restart_some(struct sim_nemesis *nemesis)
 
 static void disk(struct sim_nemesis *nemesis)
 {
-    struct sim_participant *participant = &nemesis->participants[below(nemesis, SIM_PARTICIPANTS)];
+    struct sim_participant *participant = &nemesis->participants[any_participant(nemesis)];
     if (chance(nemesis, 400)) {
         bool full = chance(nemesis, 500);
         nemesis->net->result->disks_full += full;
@@ -288,7 +298,8 @@ static void disk(struct sim_nemesis *nemesis)
 static void rot(struct sim_nemesis *nemesis)
 {
     if (!sim_net_changes_replication(nemesis->net))
-        sim_rot(&nemesis->participants[nemesis->net->options->seed % SIM_INITIAL_PARTICIPANTS]);
+        sim_rot(&nemesis->participants[nemesis->net->options->seed %
+                                       nemesis->net->layout.participants]);
 }
 
 /* Wipes one participant, at most once per run and only while no replica is known to lag. Seeds that
@@ -297,7 +308,7 @@ static void wipe(struct sim_nemesis *nemesis)
 {
     if (nemesis->wiped)
         return;
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+    for (unsigned i = 0; i < nemesis->net->participant_count; i++)
         if (nemesis->net->participant_present[i] &&
             (!nemesis->participants[i].up || nemesis->participants[i].epoch == 0))
             return;
@@ -306,13 +317,13 @@ static void wipe(struct sim_nemesis *nemesis)
         if (state != NULL && state->catalog.lagging_count > 0)
             return;
     }
-    unsigned i = below(nemesis, SIM_PARTICIPANTS);
+    unsigned i = any_participant(nemesis);
     if (!nemesis->net->participant_present[i])
         return;
     nemesis->wiped = true;
     nemesis->net->result->wipes++;
     sim_participant_wipe(&nemesis->participants[i]);
-    for (i = 0; i < SIM_PARTICIPANTS; i++)
+    for (i = 0; i < nemesis->net->participant_count; i++)
         if (nemesis->net->options->mutant == MUTANT_WIPES_SILENTLY)
             sim_participant_wipe(&nemesis->participants[i]);
 }
@@ -321,7 +332,7 @@ static void wipe(struct sim_nemesis *nemesis)
 static void jump_clock(struct sim_nemesis *nemesis)
 {
     int64_t us = ((int64_t)below(nemesis, 2 * HOUR_MS) - HOUR_MS) * 1000;
-    unsigned node = below(nemesis, SIM_NODES);
+    int node = any_node(nemesis);
     if (chance(nemesis, 700))
         us /= 10000;
     if (node < SIM_COORDINATORS)
@@ -329,7 +340,7 @@ static void jump_clock(struct sim_nemesis *nemesis)
     else
         nemesis->participants[node - SIM_COORDINATORS].clock.offset_us += us;
     nemesis->net->result->clock_jumps++;
-    sim_world_trace(world_of(nemesis), "clock node=%u us=%ld", node, (long)us);
+    sim_world_trace(world_of(nemesis), "clock node=%d us=%ld", node, (long)us);
 }
 
 /* ---- coordinator membership ---- */
@@ -451,7 +462,7 @@ static const struct tablet *find_unbound(const struct sim_nemesis *nemesis,
         version_t last = tablet_last_touched(tablet);
         bool unbound = !tablet->table->purged && last > table_published(tablet->table) &&
                        last <= tablet->table->visible;
-        for (unsigned i = 0; unbound && i < SIM_PARTICIPANTS; i++)
+        for (unsigned i = 0; unbound && i < nemesis->net->participant_count; i++)
             unbound = !nemesis->participants[i].up ||
                       tablet_set_last(nemesis->participants[i].core.tablets, tablet->id) < last;
         if (unbound)
@@ -531,7 +542,7 @@ static void on_fault_timer(void *data)
         break;
     case 8:
     case 9:
-        crash_participant(nemesis, below(nemesis, SIM_PARTICIPANTS));
+        crash_participant(nemesis, any_participant(nemesis));
         break;
     case 10:
         crash_coordinator(nemesis, sim_net_any_coordinator(nemesis->net));
@@ -597,7 +608,7 @@ void sim_nemesis_end(struct sim_nemesis *nemesis)
     set_normal_speed(nemesis);
     net->loss_permille = 0;
     net->repeat_permille = 0;
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++) {
+    for (unsigned i = 0; i < nemesis->net->participant_count; i++) {
         struct sim_participant *participant = &nemesis->participants[i];
         sim_disk_set_full(participant->disk, false);
         sim_disk_set_fault(participant->disk, SIM_FAULT_NONE, 0);

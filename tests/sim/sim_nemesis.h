@@ -13,7 +13,7 @@ struct sim_nemesis {
     struct sim_coordinator **coordinators;
     struct sim_participant *participants;
     /* Swizzling, as in FoundationDB: disconnect nodes one by one, reconnect in random order. */
-    int swizzled[SIM_NODES];
+    int swizzled[SIM_NODES_MAX];
     unsigned swizzle_count, swizzle_at;
     bool swizzling;
     bool wiped;       /* at most one wipe per run */

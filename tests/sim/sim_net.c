@@ -20,6 +20,21 @@ struct packet {
     void *data;
 };
 
+int sim_net_domain(const struct sim_net *net, int node)
+{
+    if (node == SIM_CLIENT)
+        return -1;
+    if (net->layout.domains == SIM_ONE_HOST)
+        return 0;
+    return (node < SIM_COORDINATORS ? node : node - SIM_COORDINATORS) % SIM_DOMAINS;
+}
+
+const char *sim_net_zone(const struct sim_net *net, int node)
+{
+    static const char *const names[SIM_DOMAINS] = {"a", "b", "c"};
+    return net->layout.domains == SIM_ZONES ? names[sim_net_domain(net, node)] : "";
+}
+
 bool sim_net_loses_copies(const struct sim_net *net)
 {
     const struct cluster_sim_options *options = net->options;
@@ -62,12 +77,22 @@ static void packet_arrive(void *data)
         packet.run(packet.data);
 }
 
+uint64_t sim_net_extra_delay_us(struct sim_net *net, int from, int to)
+{
+    const bool crosses_domains = from != SIM_CLIENT && to != SIM_CLIENT &&
+                                 sim_net_domain(net, from) != sim_net_domain(net, to);
+    const uint64_t distance_us = crosses_domains && sim_net_is_scripted(net)
+                                     ? net->options->script->domain_round_trip_us / 2
+                                     : 0;
+    return distance_us + sim_fault_link_us(net, from, to);
+}
+
 uint64_t sim_net_delay_us(struct sim_net *net, int from, int to)
 {
     if (from == to && from != SIM_CLIENT)
         return sim_world_between(&net->world, 1, LOOPBACK_US_MAX);
     const uint64_t us = sim_world_between(&net->world, net->delay_us_min, net->delay_us_max);
-    return us + sim_fault_link_us(net, from, to);
+    return us + sim_net_extra_delay_us(net, from, to);
 }
 
 void sim_net_send(struct sim_net *net, int from, int to, void (*run)(void *data), void *data,

@@ -14,9 +14,9 @@
 enum {
     SIM_INITIAL_COORDINATORS = 3, /* ids start at 1 */
     SIM_COORDINATORS = 7,         /* including those added later */
-    SIM_INITIAL_PARTICIPANTS = 4, /* node ids start at 1 */
-    SIM_PARTICIPANTS = 6,         /* including those added later */
-    SIM_NODES = SIM_COORDINATORS + SIM_PARTICIPANTS,
+    SIM_ADDED_PARTICIPANTS = 2,   /* that a run may add to its layout; node ids start at 1 */
+    SIM_PARTICIPANTS_MAX = 12 + SIM_ADDED_PARTICIPANTS,
+    SIM_NODES_MAX = SIM_COORDINATORS + SIM_PARTICIPANTS_MAX,
     SIM_CLIENT = -1,           /* pseudo node that is never partitioned */
     SIM_TABLES = 3,            /* db.t0 and up; the last is dropped and recreated */
     SIM_BUCKETS = 3,           /* of all partitions that a table has at one time */
@@ -36,6 +36,9 @@ static inline int sim_node(unsigned participant)
 struct sim_net {
     const struct cluster_sim_options *options;
     struct cluster_sim_result *result;
+    struct sim_layout layout;
+    unsigned participant_count; /* including those that may be added */
+    int node_count;             /* likewise */
     struct sim_world world;
     struct mem_raft *mem;
     struct sim_coordinator **coordinators;
@@ -52,12 +55,12 @@ struct sim_net {
     bool holds_precommits; /* clients do not commit their precommitted transactions yet */
     bool keeps_precommits; /* those do not time out yet */
     uint64_t delay_us_min, delay_us_max;
-    struct sim_node_fault faults[SIM_NODES];
+    struct sim_node_fault faults[SIM_NODES_MAX];
     unsigned loss_permille;
-    unsigned repeat_permille;                   /* duplication of requests to participants */
-    bool cuts[SIM_NODES][SIM_NODES];            /* [from][to] */
-    bool coordinator_present[SIM_COORDINATORS]; /* added and not yet removed */
-    bool participant_present[SIM_PARTICIPANTS]; /* likewise */
+    unsigned repeat_permille;                       /* duplication of requests to participants */
+    bool cuts[SIM_NODES_MAX][SIM_NODES_MAX];        /* [from][to] */
+    bool coordinator_present[SIM_COORDINATORS];     /* added and not yet removed */
+    bool participant_present[SIM_PARTICIPANTS_MAX]; /* likewise */
 };
 
 static inline bool sim_net_is_scripted(const struct sim_net *net)
@@ -65,10 +68,16 @@ static inline bool sim_net_is_scripted(const struct sim_net *net)
     return net->options->script != NULL;
 }
 
-static inline unsigned sim_net_initial_participants(const struct sim_net *net)
+static inline bool sim_net_is_present(const struct sim_net *net, int node)
 {
-    return sim_net_is_scripted(net) ? net->options->script->participants : SIM_INITIAL_PARTICIPANTS;
+    return node < SIM_COORDINATORS ? net->coordinator_present[node]
+                                   : net->participant_present[node - SIM_COORDINATORS];
 }
+
+/* The failure domain of a node, below SIM_DOMAINS; -1 for SIM_CLIENT. */
+int sim_net_domain(const struct sim_net *net, int node);
+/* The option `zone` of a node; "" unless the layout has zones. */
+const char *sim_net_zone(const struct sim_net *net, int node);
 
 /* Whether this seed injects unrecoverable data loss, and whether t0 then has a single replica. */
 bool sim_net_loses_copies(const struct sim_net *net);
@@ -84,6 +93,8 @@ struct sim_policy sim_net_policy(const struct sim_net *net, unsigned number);
 /* Reports a violation. Only the first of a run is kept. */
 void sim_net_fail(struct sim_net *net, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* What the distance between domains and the lasting faults add to a message that is sent now. */
+uint64_t sim_net_extra_delay_us(struct sim_net *net, int from, int to);
 /* Draws the delay of a message that is sent now. */
 uint64_t sim_net_delay_us(struct sim_net *net, int from, int to);
 /* Calls run(data) after a network delay. Calls drop(data) instead if the message is lost, or if the

@@ -42,7 +42,7 @@ static void send_admin(struct sim_nodes *nodes, enum node_action action, node_id
 
 static void add(struct sim_nodes *nodes)
 {
-    for (unsigned i = SIM_INITIAL_PARTICIPANTS; i < SIM_PARTICIPANTS; i++)
+    for (unsigned i = nodes->net->layout.participants; i < nodes->net->participant_count; i++)
         if (!nodes->net->participant_present[i] &&
             nodes->participants[i].process.incarnation == 0) {
             nodes->net->participant_present[i] = true;
@@ -175,14 +175,15 @@ static void on_move_timer(void *data)
     struct sim_nodes *nodes = data;
     struct sim_world *world = &nodes->net->world;
     const struct sim_participant *from =
-        &nodes->participants[sim_world_below(world, SIM_INITIAL_PARTICIPANTS)];
+        &nodes->participants[sim_world_below(world, nodes->net->layout.participants)];
     tablet_id tablets[SIM_TABLES * SIM_BUCKETS];
     if (nodes->net->settling)
         return;
     uint32_t count =
         from->up ? tablet_set_list(from->core.tablets, 0, tablets, SIM_TABLES * SIM_BUCKETS) : 0;
     const tablet_id tablet = count > 0 ? tablets[sim_world_below(world, count)] : 0;
-    for (unsigned i = 0; i < SIM_PARTICIPANTS && tablet != 0; i++) /* the log accepts at most one */
+    for (unsigned i = 0; i < nodes->net->participant_count && tablet != 0;
+         i++) /* the log accepts at most one */
         if (nodes->participants[i].epoch != 0)
             sim_participant_assign(&nodes->participants[i], tablet);
     sim_world_after(world, sim_world_below(world, STEP_US_MAX / 2), on_move_timer, nodes, NULL);

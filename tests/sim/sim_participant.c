@@ -75,9 +75,20 @@ void sim_participant_close(struct sim_participant *participant)
     sim_disk_close(participant->disk);
 }
 
-const char *sim_participant_address(node_id node, char address[ADDRESS_BYTES])
+/* The last byte of the participant's IP address. */
+static unsigned host_of(const struct sim_participant *participant)
 {
-    snprintf(address, ADDRESS_BYTES, "127.0.0.1:%u", 9039 + node);
+    const struct sim_net *net = participant->net;
+    return net->layout.domains == SIM_ZONES
+               ? participant->node
+               : 1 + (unsigned)sim_net_domain(net, sim_node(participant->node - 1));
+}
+
+const char *sim_participant_address(const struct sim_participant *participant,
+                                    char address[ADDRESS_BYTES])
+{
+    snprintf(address, ADDRESS_BYTES, "127.0.0.%u:%u", host_of(participant),
+             9039 + participant->node);
     return address;
 }
 
@@ -103,6 +114,8 @@ static void choose_options(struct sim_participant *participant)
     TG_CHECK(config_defaults(participant_option_table, participant_option_count, o, NULL) == 0);
     snprintf(o->data_dir, sizeof o->data_dir, "%s", sim_disk_root(participant->disk));
     list_coordinators(participant->net, o->coordinators);
+    snprintf(o->zone, sizeof o->zone, "%s",
+             sim_net_zone(participant->net, sim_node(participant->node - 1)));
     o->participant_id = participant->node;
     o->rejoin = participant->rejoins && run->mutant != MUTANT_WIPES_SILENTLY;
     /* In the seeds that neither add nor drop participants, a wiped one is recognized by its address. */
@@ -206,8 +219,9 @@ static void *process_main(void *data)
                                   .data = participant};
     struct registration_options addresses = {0};
     struct tg_errmsg msg = {0};
-    sim_participant_address(participant->node, addresses.rpc);
-    snprintf(addresses.http, sizeof addresses.http, "127.0.0.1:%u", 8039 + participant->node);
+    sim_participant_address(participant, addresses.rpc);
+    snprintf(addresses.http, sizeof addresses.http, "127.0.0.%u:%u", host_of(participant),
+             8039 + participant->node);
     if (net->options->load_leases)
         participant->options.load_lease_rate = 1;
     int err = loop_open(&env.loop, &msg);

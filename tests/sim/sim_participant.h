@@ -50,7 +50,8 @@ void sim_participant_init(struct sim_participant *participant, struct sim_net *n
                           struct sim_participant *all, struct sim_coordinator **coordinators);
 void sim_participant_close(struct sim_participant *participant);
 /* Writes and returns a participant's RPC address. */
-const char *sim_participant_address(node_id node, char address[ADDRESS_BYTES]);
+const char *sim_participant_address(const struct sim_participant *participant,
+                                    char address[ADDRESS_BYTES]);
 /* For reads that run on it. */
 struct table_reader_context sim_participant_reader(struct sim_participant *participant);
 /* Checks the compaction statistics and adds them to the result. Call when an incarnation ends. */

@@ -748,7 +748,7 @@ static void read_begin(struct sim_readers *readers, enum sim_read_kind kind, uns
     read->readers = readers;
     read->kind = kind;
     read->number = number;
-    read->host = &readers->participants[sim_world_below(world, SIM_PARTICIPANTS)];
+    read->host = &readers->participants[sim_world_below(world, readers->net->participant_count)];
     read->from = sim_node(read->host->node - 1);
     read->include_deleted = sim_world_chance(world, 250);
     msg_read_point_reply_init(&read->point);
@@ -767,7 +767,7 @@ static void read_begin(struct sim_readers *readers, enum sim_read_kind kind, uns
 static void on_diff_point(void *data, int err, struct slice header)
 {
     struct sim_readers *readers = data;
-    uint64_t host = sim_world_below(&readers->net->world, SIM_INITIAL_PARTICIPANTS);
+    uint64_t host = sim_world_below(&readers->net->world, readers->net->layout.participants);
     readers->in_flight--;
     if (err == 0)
         sim_diff_start(readers->check, &readers->participants[host], header);

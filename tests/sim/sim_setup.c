@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/proto/message.h"
@@ -109,6 +110,13 @@ struct sim_content sim_setup_content(const struct sim_net *net, unsigned number)
                                 .merge_on_write = strstr(kind.properties, MERGE_ON_WRITE) != NULL};
 }
 
+/* In a script, a table without partitions has a replica on every participant. */
+static int buckets_of(const struct sim_net *net)
+{
+    const int per_domain = (int)howmany(net->layout.participants, SIM_DOMAINS);
+    return sim_net_is_scripted(net) ? MAX(SIM_BUCKETS, per_domain) : SIM_BUCKETS;
+}
+
 void sim_setup_create_text(const struct sim_net *net, unsigned number, struct buf *text)
 {
     struct table_kind kind = table_kind_of(net, number);
@@ -123,7 +131,7 @@ void sim_setup_create_text(const struct sim_net *net, unsigned number, struct bu
                partitioned ? "PARTITION BY LIST(k) (PARTITION p0 VALUES IN " SIM_P0_KEYS
                              " BUCKETS 2, PARTITION p1 VALUES IN " SIM_P1_KEYS ")"
                            : "",
-               partitioned ? 1 : SIM_BUCKETS, single ? 1 : 3,
+               partitioned ? 1 : buckets_of(net), single ? 1 : 3,
                all ? ", \"write_quorum\" = \"all\"" : "");
     buf_append_str(text, kind.properties);
     if (net->options->seed % 5 == 3 && !sim_net_is_scripted(net))
@@ -162,9 +170,9 @@ bool sim_setup_prepare(struct sim_setup *setup)
 {
     struct buf text = BUF_INIT;
     uint64_t until = setup->net->world.now_us + SETUP_US_MAX;
-    for (unsigned i = 0; i < sim_net_initial_participants(setup->net); i++)
+    for (unsigned i = 0; i < setup->net->layout.participants; i++)
         sim_participant_start(&setup->participants[i]);
-    for (unsigned i = 0; i < sim_net_initial_participants(setup->net); i++)
+    for (unsigned i = 0; i < setup->net->layout.participants; i++)
         while (setup->participants[i].epoch == 0) {
             if (setup->net->world.now_us >= until)
                 return false;

@@ -78,7 +78,7 @@ static unsigned named_by(const struct scenario_run *run, struct sim_coordinator 
     const struct health *health = sim_coordinator_dispatch(leader)->health;
     const uint64_t now_ms = run->net->world.now_us / MS;
     unsigned named = 0;
-    for (node_id node = 1; node <= sim_net_initial_participants(run->net); node++)
+    for (node_id node = 1; node <= run->net->layout.participants; node++)
         if (health_is_slow(health, node) || !health_is_online(health, node, now_ms))
             named |= 1u << node;
     return named;
@@ -262,7 +262,7 @@ static void second_failure(struct scenario_run *run)
 static void no_odd_one(struct scenario_run *run)
 {
     expect_calm(run, MIXED, HEALTHY_S * S);
-    for (int node = 0; node < SIM_NODES; node++)
+    for (int node = 0; node < run->net->node_count; node++)
         sim_fault_begin(run->net, node, run->scenario->fault, 2 * ADAPT_S * S);
     expect_calm(run, MIXED, 3 * ADAPT_S * S);
 }
@@ -381,12 +381,15 @@ static void test_scenario(void **state)
 {
     const struct test *test = *state;
     const struct sim_seeds seeds = sim_seeds_of(1);
-    const struct sim_script script = {
-        test->participants, MAX(test->scenario->round_trip_ms, 1) * MS,
-        MAX(test->scenario->sync_ms, 1) * MS, run_script, test->scenario};
+    const struct sim_script script = {.round_trip_us = MAX(test->scenario->round_trip_ms, 1) * MS,
+                                      .sync_us = MAX(test->scenario->sync_ms, 1) * MS,
+                                      .run = run_script,
+                                      .data = test->scenario};
     for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
         struct cluster_sim_result result;
-        cluster_sim_run(&(struct cluster_sim_options){.seed = seed, .script = &script}, &result);
+        const struct cluster_sim_options options = {
+            .seed = seed, .layout = {.participants = test->participants}, .script = &script};
+        cluster_sim_run(&options, &result);
         if (result.failure[0] != '\0')
             fail_msg("%s, SEEDS=%lu-%lu %s", test->name, seed, seed, result.failure);
     }
