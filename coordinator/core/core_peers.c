@@ -245,7 +245,9 @@ static void compare_with_peers(struct coordinator_core *core)
     struct peer_table *peers = &core->peers.table;
     const uint64_t now_us = clock_monotonic_us(core->env.clock);
     const struct sync_times syncs = sync_watch_read(&consensus->syncs, now_us);
+    const struct participants *participants = &consensus_state(consensus)->participants;
 
+    memcpy(peers->own.zone, core->dispatch.zone, sizeof peers->own.zone);
     peers->own.disk = core->dispatch.disk;
     peers->own.vitals.sync_us =
         syncs.samples > SYNC_WATCH_SAMPLES / 2 ? (uint32_t)MIN(syncs.recent_us, UINT32_MAX) : 0;
@@ -253,11 +255,11 @@ static void compare_with_peers(struct coordinator_core *core)
                                        ? (uint32_t)MIN(syncs.oldest_us / 1000, UINT32_MAX)
                                        : 0;
     core->links.leads = consensus_is_leader(consensus);
-    if (!link_watch_tick(&core->links, peers, &consensus_state(consensus)->participants))
+    if (!link_watch_tick(&core->links, peers, participants))
         return;
-    const uint64_t better =
-        coordinator_verdict_update(peers, replicated(core), clock_wall_us(core->env.clock),
-                                   clock_monotonic_us(core->env.clock));
+    const uint64_t better = coordinator_verdict_update(peers, replicated(core), participants,
+                                                       clock_wall_us(core->env.clock),
+                                                       clock_monotonic_us(core->env.clock));
     if (better != 0 && core->links.leads)
         hand_over(core, better, now_us);
     check_cut_off(core, now_us);

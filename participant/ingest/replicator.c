@@ -34,6 +34,7 @@ struct link {
     node_id node;
     char address[ADDRESS_BYTES];
     bool local;
+    uint16_t domain; /* see struct peer_state */
     /* The message being assembled. Only the replicator's owner uses it. */
     struct replicate_piece *pieces;
     uint32_t piece_count;
@@ -47,8 +48,9 @@ struct link {
     int err;            /* first error; nonzero drops the node from the load */
     bool error_logged;
     enum speed speed;
-    bool was_slow;    /* at any time during the load */
-    uint64_t took_us; /* by its last message */
+    bool was_slow;      /* at any time during the load */
+    uint64_t took_us;   /* by its last message */
+    uint64_t sealed_us; /* when it sealed, or 0 */
 };
 
 struct waker {
@@ -185,17 +187,42 @@ static bool awaits_responses(const struct progress *progress)
     return false;
 }
 
-/* Reports how long the link has been the only one without a seal, if two others can be compared with it.
- * Requires the lock. */
+/* When the last link outside the link's domain sealed. Returns 0 while one of them is busy, or unless two
+ * other domains have sealed. Requires the lock. */
+static uint64_t sealed_outside_us(const struct progress *progress, const struct link *link)
+{
+    const struct link *last = NULL;
+    bool has_two_domains = false;
+
+    for (uint32_t i = 0; i < progress->link_count; i++) {
+        const struct link *other = &progress->links[i];
+
+        if (other->domain == link->domain)
+            continue;
+        if (other->in_flight > 0)
+            return 0;
+        if (other->sealed_us == 0)
+            continue;
+        has_two_domains |= last != NULL && last->domain != other->domain;
+        if (last == NULL || other->sealed_us > last->sealed_us)
+            last = other;
+    }
+    return has_two_domains ? last->sealed_us : 0;
+}
+
+/* Reports how long the link or its domain has been the only one without a seal, if two others can be compared
+ * with it. Requires the lock. */
 static void note_lateness(struct progress *progress, const struct link *link, uint64_t sent_us,
                           uint64_t now_us)
 {
-    const bool is_last = progress->in_flight == link->in_flight && progress->links_sealed >= 2 &&
-                         progress->sealed_us >= sent_us;
+    const bool is_last = progress->in_flight == link->in_flight && progress->links_sealed >= 2;
+    uint64_t others_us = sealed_outside_us(progress, link);
 
-    if (is_last)
-        peer_monitor_note_write(progress->monitor, link->node, now_us - progress->sealed_us,
-                                progress->sealed_us - sent_us);
+    if (others_us == 0 && is_last)
+        others_us = progress->sealed_us;
+    if (others_us != 0 && others_us >= sent_us)
+        peer_monitor_note_write(progress->monitor, link->node, now_us - others_us,
+                                others_us - sent_us);
     else if (link->in_flight == 0)
         peer_monitor_note_write(progress->monitor, link->node, 0, 0);
 }
@@ -212,7 +239,7 @@ static void note_response(struct progress *progress, struct link *link,
         return;
     note_lateness(progress, link, request->sent_us, now_us);
     progress->links_sealed++;
-    progress->sealed_us = now_us;
+    progress->sealed_us = link->sealed_us = now_us;
 }
 
 static void complete_request(struct request *request, int err)
@@ -307,7 +334,9 @@ int replicator_follow_plan(struct replicator *replicator)
     for (uint32_t i = progress->link_count; i < plan->node_count; i++) {
         struct link *link = &progress->links[progress->link_count++];
         link->node = plan->nodes[i].node;
-        link->was_slow = peer_monitor_state(progress->monitor, link->node).is_slow;
+        const struct peer_state peer = peer_monitor_state(progress->monitor, link->node);
+        link->was_slow = peer.is_slow;
+        link->domain = peer.domain;
         link->local = link->node == r->options.node;
         memcpy(link->address, plan->nodes[i].rpc, sizeof link->address);
     }
@@ -528,17 +557,24 @@ static int check_quorums(struct replicator *r, struct tg_errmsg *msg)
     return 0;
 }
 
-/* Reports a wait for the link's backlog, if two other links have nothing left to do. Requires the lock. */
+/* Reports a wait for the link's backlog, if two other links have nothing left to do. Those outside its domain
+ * are preferred, because the rest may share its fault. Requires the lock. */
 static void note_backlog(struct progress *progress, const struct link *link, uint64_t waited_ms)
 {
-    struct latency_group others = {0};
+    struct latency_group all = {0}, outside = {0};
 
-    for (uint32_t i = 0; i < progress->link_count; i++)
-        if (progress->links[i].in_flight == 0 && progress->links[i].took_us != 0)
-            latency_group_add(&others, progress->links[i].took_us);
-    if (others.count >= 2 && waited_ms > 0)
+    for (uint32_t i = 0; i < progress->link_count; i++) {
+        const struct link *other = &progress->links[i];
+
+        if (other->in_flight > 0 || other->took_us == 0)
+            continue;
+        latency_group_add(&all, other->took_us);
+        if (other->domain != link->domain)
+            latency_group_add(&outside, other->took_us);
+    }
+    if (all.count >= 2 && waited_ms > 0)
         peer_monitor_note_write(progress->monitor, link->node, waited_ms * 1000,
-                                latency_group_usual(&others));
+                                latency_group_usual(outside.count >= 2 ? &outside : &all));
 }
 
 /* A connection fails calls beyond its limits, and all loads share it. Each load may still have one message in

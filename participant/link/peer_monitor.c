@@ -118,24 +118,37 @@ static void measure_disk(struct peer_monitor *m, uint64_t now_us)
     m->disk = (struct disk_times){times.recent_us, oldest_us, m->small_syncs.us, m->large_syncs.us};
 }
 
+/* Whether the peer's disk has stalled, unlike those of the other nodes or of those outside its domain. */
+static bool has_stalled_disk(const struct peer_monitor *m, const struct monitored_peer *peer)
+{
+    struct latency_group all = {0}, outside = {0};
+
+    if (!disk_times_is_stalled(&peer->disk, 0))
+        return false;
+    for (const struct monitored_peer *other = m->peers; other < m->peers + m->count; other++) {
+        if (other != peer)
+            latency_group_add(&all, disk_times_usual(&other->disk));
+        if (other->verdict.domain != peer->verdict.domain)
+            latency_group_add(&outside, disk_times_usual(&other->disk));
+    }
+    return disk_times_is_stalled(&peer->disk, latency_group_usual(&all)) ||
+           (outside.count >= 2 &&
+            disk_times_is_stalled(&peer->disk, latency_group_usual(&outside)));
+}
+
 static void measure_peer(struct peer_monitor *m, struct monitored_peer *peer, uint64_t now_us)
 {
     const uint64_t received_ms = peer_clients_received_ms(m->clients, peer->verdict.node);
-    struct latency_group disks = {0};
 
     if (peer->verdict.node == m->self)
         peer->disk = m->disk;
     ping_times_tick(&peer->pings, now_us - m->tick_us);
     latency_peak_add(&peer->pause, peer->pings.silent_us, now_us);
-    for (uint32_t i = 0; disk_times_is_stalled(&peer->disk, 0) && i < m->count; i++)
-        if (&m->peers[i] != peer)
-            latency_group_add(&disks, disk_times_usual(&m->peers[i].disk));
     if (loop_now_ms(m->loop) - received_ms < TICK_MS)
         peer->pings.silent_us = MIN(peer->pings.silent_us, LATENCY_SILENT_US / 4);
     /* If this node is short of CPU, the peer probably is too. */
     const uint64_t limit_us = LATENCY_SILENT_US + MIN(BUSY_FACTOR * m->busy_us, LATENCY_SILENT_US);
-    peer->state.is_unresponsive = peer->pings.silent_us >= limit_us ||
-                                  disk_times_is_stalled(&peer->disk, latency_group_usual(&disks));
+    peer->state.is_unresponsive = peer->pings.silent_us >= limit_us || has_stalled_disk(m, peer);
 }
 
 /* Calls without an alternative keep waiting, because the peer may only be paused. If the leader hears
@@ -149,6 +162,23 @@ static void end_calls(struct peer_monitor *m, const struct monitored_peer *peer)
         (peer->verdict.cause == SLOW_LINK_DOWN || self->verdict.cause == SLOW_LINK_DOWN ||
          leader_client_is_cut_off(m->leader)))
         peer_clients_reset(m->clients, peer->verdict.node, "the link to this participant is down");
+}
+
+/* Whether several peers are silent, and they are all of the others or all of those outside this node's domain. */
+static bool is_isolated(const struct peer_monitor *m)
+{
+    uint32_t silent = 0, outside = 0, silent_outside = 0;
+
+    for (const struct monitored_peer *peer = m->peers; peer < m->peers + m->count; peer++) {
+        const bool is_silent = peer->pings.silent_us >= LATENCY_SILENT_US;
+
+        if (peer->verdict.node == m->self)
+            continue;
+        silent += is_silent;
+        outside += !peer->state.shares_domain;
+        silent_outside += !peer->state.shares_domain && is_silent;
+    }
+    return (silent > 1 && silent == m->count - 1) || (outside > 1 && silent_outside == outside);
 }
 
 static void on_tick(void *data)
@@ -165,20 +195,18 @@ static void on_tick(void *data)
     const bool is_idle = ++m->ticks > m->used_tick + IDLE_AFTER_TICKS;
     pthread_mutex_unlock(&m->lock);
     const uint32_t period = MAX(is_idle ? IDLE_PING_TICKS : 1u, 1 + m->count / PINGS_PER_TICK);
-    uint32_t silent = 0;
     for (uint32_t i = 0; i < m->count; i++) {
         struct monitored_peer *peer = &m->peers[i];
 
         if (peer->verdict.node == m->self)
             continue;
-        silent += peer->pings.silent_us >= LATENCY_SILENT_US;
         if (peer->state.is_unresponsive)
             end_calls(m, peer);
         if (!peer->pings.is_in_flight &&
             ((m->ticks + i) % period == 0 || peer->state.is_slow || peer->state.is_unresponsive))
             ping(m, peer, now_us);
     }
-    if (silent > 1 && silent == m->count - 1)
+    if (is_isolated(m))
         leader_client_suspect_own_links(m->leader);
 }
 
@@ -225,6 +253,7 @@ void peer_monitor_follow(struct peer_monitor *m, node_id self,
         peer->verdict = peers[i];
         peer->state.is_slow = peers[i].cause != SLOW_NONE;
         peer->state.is_cut = peers[i].cause == SLOW_LINK_DOWN;
+        peer->state.domain = peers[i].domain;
         if (!peer->state.is_slow)
             peer->padded_late_us = 0;
     }

@@ -19,8 +19,9 @@ enum { MONITOR_DELAYS = 15 };
 struct peer_state {
     bool is_slow;          /* the leader's verdict */
     bool is_cut;           /* that verdict is SLOW_LINK_DOWN */
-    bool is_unresponsive;  /* silent for a second, or its disk alone has stalled for that long */
+    bool is_unresponsive;  /* silent for a second, or its disk has stalled while others work */
     bool shares_domain;    /* it is in the zone of this node or, without zones, on its host */
+    uint16_t domain;       /* as in struct participant_verdict */
     uint64_t queued_bytes; /* of all loads */
 };
 

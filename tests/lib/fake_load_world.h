@@ -12,7 +12,7 @@
 
 enum {
     FAKE_BUCKETS_MAX = 64,
-    FAKE_NODES_MAX = 3,
+    FAKE_NODES_MAX = 4,
     FAKE_CLOSED_US = 1234,
     FAKE_TXN = 1001,
     FAKE_ROWSET = 501

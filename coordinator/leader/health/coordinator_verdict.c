@@ -4,6 +4,7 @@
  * other coordinator. Findings add to a score, so a single round makes no verdict. */
 #include "coordinator/leader/health/coordinator_verdict.h"
 
+#include <string.h>
 #include <sys/param.h>
 
 enum {
@@ -47,26 +48,55 @@ static bool recurs(uint32_t rounds)
     return __builtin_popcount(rounds & ~(rounds << 1)) >= LATE_PERIODS_MIN;
 }
 
-static struct deficit deficit_of(const struct vitals *own, const struct vitals *other)
+/* The nodes at the far ends of the links. */
+struct far_ends {
+    const struct peer_table *peers;
+    const struct participants *participants;
+};
+
+/* Whether the link leads into the zone of coordinator `near`, and coordinator `far` is in another zone. */
+static bool is_local_to(const struct far_ends *ends, const struct link_report *link,
+                        const struct peer_status *near, const struct peer_status *far)
 {
+    if (near->zone[0] == '\0' || strcmp(near->zone, far->zone) == 0)
+        return false;
+    if (link->to_participant) {
+        const struct participant_info *end =
+            participants_find(ends->participants, (node_id)link->id);
+
+        return end != NULL && strcmp(end->zone, near->zone) == 0;
+    }
+    const struct peer_status *end =
+        link->id == ends->peers->self ? &ends->peers->own : peer_table_find(ends->peers, link->id);
+    return end != NULL && strcmp(end->zone, near->zone) == 0;
+}
+
+/* A link inside a zone is shorter than one from another zone, and is spared the faults of the zone's uplink.
+ * That it is the better of the two therefore says nothing about the coordinators, unless the other is down. */
+static struct deficit deficit_of(const struct far_ends *ends, const struct peer_status *coordinator,
+                                 const struct peer_status *other)
+{
+    const struct vitals *own = &coordinator->vitals;
     struct deficit deficit = {0};
     unsigned compared = 0, late_links = 0, late_there = 0;
     int late_pings = 0;
     uint32_t late = 0, paused = UINT32_MAX, paused_there = UINT32_MAX;
 
     for (const struct link_report *a = own->links; a < own->links + own->link_count; a++) {
-        const struct link_report *b = vitals_link(other, a->to_participant, a->id);
+        const struct link_report *b = vitals_link(&other->vitals, a->to_participant, a->id);
 
         if (!link_is_up(b))
             continue;
         const bool is_cut = link_is_down(a);
-        if (is_cut ? !had_outage(b) : a->low_us > 2 * (uint64_t)b->high_us + LINK_MARGIN_US)
+        const bool is_slower = a->low_us > 2 * (uint64_t)b->high_us + LINK_MARGIN_US;
+        const bool is_farther = is_local_to(ends, a, other, coordinator);
+        if (is_cut ? !had_outage(b) : is_slower && !is_farther)
             deficit = (struct deficit){deficit.links + 1, deficit.is_cut || is_cut, a};
         compared++;
         paused &= a->late;
         paused_there &= b->late;
-        late_there += b->late != 0;
-        if (b->uneven == 0) {
+        late_there += b->late != 0 && !is_local_to(ends, a, coordinator, other);
+        if (b->uneven == 0 && !is_farther) {
             late |= a->late;
             late_links += a->late != 0;
             late_pings += __builtin_popcount(a->late);
@@ -90,9 +120,11 @@ static bool has_slower_disk(const struct vitals *own, const struct vitals *other
 }
 
 /* Why `own` is clearly worse than `other`, if it is. */
-static struct peer_fault compare(const struct vitals *own, const struct vitals *other)
+static struct peer_fault compare(const struct far_ends *ends, const struct peer_status *own,
+                                 const struct peer_status *other)
 {
-    const struct deficit worse = deficit_of(own, other), better = deficit_of(other, own);
+    const struct deficit worse = deficit_of(ends, own, other),
+                         better = deficit_of(ends, other, own);
     struct peer_fault fault = {0};
 
     if (worse.links > 2 * better.links && (worse.is_cut || !better.is_cut)) {
@@ -100,7 +132,7 @@ static struct peer_fault compare(const struct vitals *own, const struct vitals *
         if (worse.links == 1)
             *(worse.last->to_participant ? &fault.participant : &fault.coordinator) =
                 worse.last->id;
-    } else if (better.links <= worse.links && has_slower_disk(own, other)) {
+    } else if (better.links <= worse.links && has_slower_disk(&own->vitals, &other->vitals)) {
         fault.kind = PEER_SLOW;
     }
     return fault;
@@ -128,8 +160,9 @@ static bool may_be_flapping(const struct peer_status *peer)
     return link != NULL && had_outage(link) && !link_is_down(link);
 }
 
-static void judge(const struct peer_table *peers, struct peer_status *peer, uint64_t now_us)
+static void judge(const struct far_ends *ends, struct peer_status *peer, uint64_t now_us)
 {
+    const struct peer_table *peers = ends->peers;
     struct peer_fault found = {0};
     bool is_unreachable = false;
 
@@ -142,7 +175,7 @@ static void judge(const struct peer_table *peers, struct peer_status *peer, uint
 
         if (other == peer || !is_current(peers, other, now_us))
             continue;
-        const struct peer_fault fault = compare(&peer->vitals, &other->vitals);
+        const struct peer_fault fault = compare(ends, peer, other);
         if (fault.kind > found.kind)
             found = fault;
         is_unreachable |= peer == &peers->own && is_unreachable_unlike(peers, other, now_us);
@@ -160,21 +193,23 @@ static void judge(const struct peer_table *peers, struct peer_status *peer, uint
 }
 
 uint64_t coordinator_verdict_update(struct peer_table *peers, const struct coordinators *members,
-                                    uint64_t wall_us, uint64_t now_us)
+                                    const struct participants *participants, uint64_t wall_us,
+                                    uint64_t now_us)
 {
+    const struct far_ends ends = {peers, participants};
     const struct peer_status *best = NULL;
 
-    judge(peers, &peers->own, now_us);
+    judge(&ends, &peers->own, now_us);
     for (struct peer_status *peer = peers->list; peer < peers->list + peers->count; peer++) {
         const struct coordinator_record *member = coordinators_find(members, peer->id);
 
-        judge(peers, peer, now_us);
+        judge(&ends, peer, now_us);
         if (peers->own.score < SCORE_VERDICT || member == NULL ||
             member->status != COORDINATOR_VOTING || !is_current(peers, peer, now_us) ||
             !peer_table_can_lead(peers, peer->id, wall_us, now_us))
             continue;
         /* A bad link to one follower delays no commit. */
-        const struct peer_fault fault = compare(&peers->own.vitals, &peer->vitals);
+        const struct peer_fault fault = compare(&ends, &peers->own, peer);
         if (((fault.kind != PEER_FINE && fault.coordinator == 0) ||
              is_unreachable_unlike(peers, peer, now_us)) &&
             (best == NULL || peer->vitals.round_trip_us < best->vitals.round_trip_us))

@@ -13,7 +13,8 @@ enum { HAND_OVER_PAUSE_MS = 60000 };
 /* Call once per round. Updates the verdict on each coordinator, and returns the voter to which this node
  * should hand over if it leads, or 0. */
 uint64_t coordinator_verdict_update(struct peer_table *peers, const struct coordinators *members,
-                                    uint64_t wall_us, uint64_t now_us);
+                                    const struct participants *participants, uint64_t wall_us,
+                                    uint64_t now_us);
 
 /* The leader that another follower reaches, or 0. */
 uint64_t coordinator_verdict_leader_of_others(const struct peer_table *peers, uint64_t now_us);

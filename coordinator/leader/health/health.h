@@ -73,6 +73,7 @@ struct health_node {
 struct health_speed {
     node_id node;
     uint64_t epoch;
+    uint8_t domain; /* from participants_domain() */
     struct ping_times probes;
     struct latency_peak pause; /* of the probes */
     struct node_verdict verdict;

@@ -13,17 +13,22 @@
 static void follow_participants(struct health *health, const struct participants *participants)
 {
     struct health_speed speeds[NODES_MAX];
+    bool has_changed = health->speed_count != participants->count;
 
     for (uint32_t i = 0; i < participants->count; i++) {
         const struct participant_info *info = &participants->list[i];
         const struct health_speed *old = health_speed(health, info->node);
+        const bool is_known = old != NULL && old->epoch == info->epoch;
 
-        speeds[i] = old != NULL && old->epoch == info->epoch
-                        ? *old
-                        : (struct health_speed){.node = info->node, .epoch = info->epoch};
+        speeds[i] =
+            is_known ? *old : (struct health_speed){.node = info->node, .epoch = info->epoch};
+        has_changed |= !is_known;
     }
-    for (uint32_t i = 0; i < participants->count; i++)
+    for (uint32_t i = 0; i < participants->count; i++) {
         health->speeds[i] = speeds[i];
+        if (has_changed) /* too costly for every heartbeat */
+            health->speeds[i].domain = participants_domain(participants, &participants->list[i]);
+    }
     health->speed_count = participants->count;
 }
 
@@ -55,7 +60,8 @@ void health_judge(struct health *health, const struct participants *participants
                                           speed->probes.round_trip_us,
                                           reports ? &n->evidence : NULL,
                                           &speed->verdict,
-                                          speed->pause.us};
+                                          speed->pause.us,
+                                          speed->domain};
     }
     verdict_update(nodes, health->speed_count,
                    (uint32_t)MIN(elapsed_ms, LATENCY_TICK_US_MAX / 1000));
@@ -90,7 +96,7 @@ void health_share_verdicts(struct health *health, const struct participants *par
 
         reply->peers[i].node = speed->node;
         reply->peers[i].cause = (uint8_t)speed->verdict.cause;
-        reply->peers[i].domain = 1 + participants_domain(participants, &participants->list[i]);
+        reply->peers[i].domain = 1 + speed->domain;
         memcpy(reply->peers[i].rpc, participants->list[i].rpc, ADDRESS_BYTES);
         reply->wants_sync |= speed->verdict.present_ms > 0 && verdict_wants_syncs(&speed->verdict);
     }
@@ -123,10 +129,31 @@ uint64_t health_round_trip_us(const struct health *health, node_id node)
     return latency_median(times, count);
 }
 
+/* Whether requests can avoid a lagging node and all others that lag, without gathering at a few: these are fewer
+ * than half of the nodes, or all in its failure domain. */
+static bool lags_with_few(const struct health *health, node_id node)
+{
+    const struct health_speed *own = health_speed(health, node);
+    uint32_t lagging = 0, outside = 0, lagging_outside = 0;
+
+    for (uint32_t i = 0; i < health->count; i++)
+        lagging += health->nodes[i].is_lagging;
+    if (2 * lagging < health->count)
+        return true;
+    for (uint32_t i = 0; own != NULL && i < health->speed_count; i++) {
+        const struct health_node *other = health_find(health, health->speeds[i].node);
+
+        if (other != NULL && health->speeds[i].domain != own->domain) {
+            outside++;
+            lagging_outside += other->is_lagging;
+        }
+    }
+    return outside >= 2 && lagging_outside == 0;
+}
+
 enum node_rank health_rank(const struct health *health, node_id node, uint64_t now_ms)
 {
     const struct health_node *n = health_find(health, node);
-    uint32_t lagging = 0;
 
     if (!health_accepts_redirects(health, node, now_ms))
         return RANK_DEAD;
@@ -136,9 +163,7 @@ enum node_rank health_rank(const struct health *health, node_id node, uint64_t n
         return RANK_STOPPING;
     if (health_slow_cause(health, node, now_ms) != SLOW_NONE)
         return RANK_SLOW;
-    for (uint32_t i = 0; n != NULL && n->is_lagging && i < health->count; i++)
-        lagging += health->nodes[i].is_lagging;
-    if (lagging > 0 && 2 * lagging < health->count) /* or the few others would get all requests */
+    if (n != NULL && n->is_lagging && lags_with_few(health, node))
         return RANK_LAGGING;
     return health_is_starting(health, node) ? RANK_STARTING : RANK_SERVING;
 }

@@ -2,7 +2,10 @@
 /* A fixed threshold would mark every node of a busy cluster, so only a time far above those of the
  * other nodes is evidence. A node has one score per cause, which rises while there is evidence and
  * falls otherwise. At VERDICT_SCORE_MS the node is slow. Verdicts are kept only in memory, and a
- * wrong one costs no quorum: loads wait for a slow replica if they need it. */
+ * wrong one costs no quorum: loads wait for a slow replica if they need it.
+ *
+ * The nodes of a failure domain can share a fault, so they do not excuse each other, and a whole domain
+ * can be slow. Scores and verdicts still belong to single nodes. */
 #include "coordinator/leader/health/verdict.h"
 
 #include <stdlib.h>
@@ -16,7 +19,7 @@ enum {
     SETTLE_MS = 2500,       /* until the reports about a node no longer show its absence */
     SILENCE_GAP_MS = 15000, /* two silences within this time are one intermittent fault */
     BUSY_US_MAX = 50000,    /* a busy CPU explains timer delays up to this */
-    SAMPLED_LINKS = 16,     /* of each node, for the usual time of a link */
+    SAMPLED_LINKS = 16,     /* of each domain or pair of domains, for the usual time of a link */
     /* Weights of evidence, in eighths of the elapsed time. */
     FULL = 8,
     SHARED = 6,    /* either end of the link may be the cause */
@@ -39,11 +42,26 @@ static const struct {
     [SLOW_WRITES] = {"late_writes", LATE_WRITE_US, 1, false},
 };
 
-struct round {
+/* All participants. */
+struct cluster {
+    const struct verdict_input *nodes;
     uint32_t count;
-    const struct verdict_input *nodes[NODES_MAX]; /* those that can be compared */
-    uint32_t places[NODES_MAX];                   /* their indexes among all participants */
+    uint8_t domains[NODES_MAX]; /* of the nodes; see find_domains */
+    bool has_three_domains;     /* or more, according to the input */
+};
+
+/* The nodes that can be compared. Those of a domain are adjacent. */
+struct round {
+    const struct cluster *cluster;
+    uint32_t count, domain_count;
+    const struct verdict_input *nodes[NODES_MAX];
+    uint32_t places[NODES_MAX];   /* their indexes among all participants */
+    uint8_t domain_of[NODES_MAX]; /* their indexes in `domains` */
+    struct domain {
+        uint32_t first, size;
+    } domains[NODES_MAX];
     int32_t weights[NODES_MAX][SLOW_CAUSES];
+    struct node_set tied; /* by place: the other end of a link is blamed as much */
 };
 
 const char *verdict_name(enum slow_cause cause)
@@ -85,7 +103,51 @@ static bool is_evidence(enum slow_cause cause, uint64_t us, uint64_t usual_us, b
     return latency_is_outlier(us, usual_us, causes[cause].margin_us >> is_halved);
 }
 
+/* ---- Domains ---- */
+
+/* Fills in the domains. Among fewer than three, one with most of the nodes can neither be compared with the
+ * rest nor be avoided, so each of its nodes counts as a domain. */
+static void find_domains(struct cluster *c)
+{
+    uint32_t sizes[NODES_MAX] = {0}, domain_count = 0;
+
+    for (uint32_t i = 0; i < c->count; i++)
+        domain_count += sizes[c->nodes[i].domain]++ == 0;
+    c->has_three_domains = domain_count >= 3;
+    for (uint32_t i = 0; i < c->count; i++) {
+        const bool is_split = !c->has_three_domains && 2 * sizes[c->nodes[i].domain] > c->count;
+
+        c->domains[i] = is_split ? (uint8_t)i : c->nodes[i].domain;
+    }
+}
+
+/* Whether the set has fewer than half of the participants, or only those of one domain. */
+static bool is_minority(const struct cluster *c, const struct node_set *set)
+{
+    struct node_set domains = {0};
+    uint32_t members = 0, domain_count = 0;
+
+    for (uint32_t i = 0; i < c->count; i++)
+        if (node_set_has(set, i)) {
+            members++;
+            domain_count += !node_set_has(&domains, c->domains[i]);
+            node_set_put(&domains, c->domains[i], true);
+        }
+    return 2 * members < c->count || (domain_count == 1 && c->count > 2);
+}
+
 /* ---- Links ---- */
+
+/* The links that are evidence of one cause. */
+struct bad_links {
+    struct node_set peers[NODES_MAX];
+    int counts[NODES_MAX];
+    bool stands_out[NODES_MAX]; /* the node has far more of them than is usual in its domain */
+    /* By domain. */
+    int reach[NODES_MAX]; /* the domains to which they lead, from nodes that do not stand out */
+    int suspicion
+        [NODES_MAX]; /* from verdicts and from the leader's pings, as a mean of its nodes */
+};
 
 static uint64_t link_time(const struct round *r, enum slow_cause cause, uint32_t i, uint32_t j)
 {
@@ -96,70 +158,208 @@ static uint64_t link_time(const struct round *r, enum slow_cause cause, uint32_t
                                    : MAX(a->round_trip_us, b->round_trip_us);
 }
 
-/* The lower quartile, since a minority of the nodes can have most of the links. */
+/* Not the median, since a minority of the nodes can have most of the links. Sorts the times. */
+static uint64_t lower_quartile(uint64_t *times, size_t count)
+{
+    qsort(times, count, sizeof *times, compare_u64);
+    return times[count / 4];
+}
+
+static uint64_t time_between(const struct round *r, enum slow_cause cause, const struct domain *a,
+                             const struct domain *b)
+{
+    const uint32_t count = MIN(MAX(a->size, b->size), SAMPLED_LINKS);
+    uint64_t times[SAMPLED_LINKS];
+
+    for (uint32_t k = 0; k < count; k++)
+        times[k] = link_time(r, cause, a->first + k % a->size, b->first + (k + 1) % b->size);
+    return lower_quartile(times, count);
+}
+
+/* Each pair of domains counts once, whatever their sizes. Links inside a domain are shorter than the others, so
+ * they serve only to show that the links between the only two domains are down. */
 static uint64_t usual_link_time(const struct round *r, enum slow_cause cause)
 {
     uint64_t times[NODES_MAX * SAMPLED_LINKS] = {0};
     size_t count = 0;
 
-    for (uint32_t i = 0; i < r->count; i++)
-        for (uint32_t j = i - MIN(i, SAMPLED_LINKS); j < i; j++)
-            times[count++] = link_time(r, cause, i, j);
-    qsort(times, count, sizeof *times, compare_u64);
-    return times[count / 4];
+    for (uint32_t a = 0; a < r->domain_count; a++) {
+        for (uint32_t b = a - MIN(a, SAMPLED_LINKS); b < a; b++)
+            times[count++] = time_between(r, cause, &r->domains[a], &r->domains[b]);
+        if (cause == SLOW_LINK_DOWN && r->domain_count == 2 && r->domains[a].size > 1)
+            times[count++] = time_between(r, cause, &r->domains[a], &r->domains[a]);
+    }
+    return lower_quartile(times, count);
 }
 
-/* A bad link counts against the end that has more bad links, whichever end reports it. In a tie, it
- * counts against the end that is already slow, or else against both. */
-static void weigh_links(struct round *r, enum slow_cause cause)
+static void find_bad_links(const struct round *r, enum slow_cause cause, struct bad_links *bad)
 {
     const uint64_t usual_us = usual_link_time(r, cause);
-    struct node_set bad[NODES_MAX] = {0};
-    int bad_count[NODES_MAX] = {0};
-    uint32_t suspects = 0;
 
     for (uint32_t i = 0; i < r->count; i++)
         for (uint32_t j = 0; j < r->count; j++)
             if (i != j && is_evidence(cause, link_time(r, cause, i, j),
                                       usual_us + MAX(busy_time(r, i), busy_time(r, j)),
                                       is_slow(r, i) || is_slow(r, j))) {
-                node_set_put(&bad[i], j, true);
-                bad_count[i]++;
+                node_set_put(&bad->peers[i], j, true);
+                bad->counts[i]++;
             }
-    for (uint32_t i = 0; i < r->count; i++) {
-        int32_t *weight = &r->weights[i][cause];
+}
 
-        for (uint32_t j = 0; bad_count[i] > 0 && j < r->count; j++) {
-            const int lead = 2 * (bad_count[i] - bad_count[j]) + is_slow(r, i) - is_slow(r, j);
+/* Fills in what `bad` says about each domain. The weights must be those of the leader's pings alone. */
+static void summarize_domains(const struct round *r, enum slow_cause cause, struct bad_links *bad)
+{
+    for (uint32_t d = 0; d < r->domain_count; d++) {
+        const uint32_t first = r->domains[d].first, size = r->domains[d].size;
+        uint64_t counts[NODES_MAX];
 
-            if (node_set_has(&bad[i], j) && lead >= 0)
-                *weight = MAX(*weight, lead == 0 && cause == SLOW_PAUSES ? SHARED : FULL);
+        for (uint32_t k = 0; k < size; k++)
+            counts[k] = (uint64_t)bad->counts[first + k];
+        const int median = (int)latency_median(counts, size);
+        for (uint32_t i = first; i < first + size; i++) {
+            bad->stands_out[i] = bad->counts[i] >= 2 * median;
+            bad->suspicion[d] += FULL * is_slow(r, i) + 2 * r->weights[i][cause];
         }
-        suspects += *weight > 0;
+        bad->suspicion[d] /= (int)size;
     }
-    for (uint32_t i = 0; i < r->count && suspects > MAX(2, (r->count - 1) / 2); i++)
-        r->weights[i][cause] = 0;
+    for (uint32_t d = 0; d < r->domain_count; d++) {
+        struct node_set reached = {0};
+
+        for (uint32_t i = r->domains[d].first; i < r->domains[d].first + r->domains[d].size; i++)
+            for (uint32_t j = 0; !bad->stands_out[i] && j < r->count; j++) {
+                const uint8_t other = r->domain_of[j];
+
+                if (node_set_has(&bad->peers[i], j) && !bad->stands_out[j]) {
+                    bad->reach[d] += !node_set_has(&reached, other);
+                    node_set_put(&reached, other, true);
+                }
+            }
+    }
+}
+
+/* Positive if the links between two domains count against `a`, and negative if against `b`. There is no tie,
+ * because the loads of each side would make the replicas of the other side lag. */
+static int blame_domains(const struct round *r, const struct bad_links *bad, uint8_t a, uint8_t b)
+{
+    if (bad->reach[a] != bad->reach[b])
+        return bad->reach[a] - bad->reach[b];
+    if (bad->suspicion[a] != bad->suspicion[b])
+        return bad->suspicion[a] - bad->suspicion[b];
+    if (r->domains[a].size != r->domains[b].size)
+        return (int)r->domains[b].size - (int)r->domains[a].size;
+    return a - b;
+}
+
+/* Whether the node has a verdict for this cause, and has no more bad links than the rest of its domain. */
+static bool shares_verdict(const struct round *r, const struct bad_links *bad,
+                           enum slow_cause cause, uint32_t i)
+{
+    return r->nodes[i]->verdict->cause == cause && !bad->stands_out[i] &&
+           r->domains[r->domain_of[i]].size > 1;
+}
+
+/* Positive if a bad link counts against node i, negative if against node j, and 0 if against both. Unless
+ * the fault is one of whole domains, that is the end with more bad links, or else the end that is already
+ * slow. Packet loss makes nodes stand out by chance, which must not move a domain's verdict. */
+static int blame_link(const struct round *r, const struct bad_links *bad, enum slow_cause cause,
+                      uint32_t i, uint32_t j)
+{
+    const uint8_t a = r->domain_of[i], b = r->domain_of[j];
+    const bool joins_groups = a != b && r->domains[a].size + r->domains[b].size > 2;
+
+    if (joins_groups && !bad->stands_out[i] && !bad->stands_out[j])
+        return blame_domains(r, bad, a, b);
+    if (joins_groups && cause == SLOW_PAUSES &&
+        shares_verdict(r, bad, cause, i) != shares_verdict(r, bad, cause, j))
+        return shares_verdict(r, bad, cause, i) ? 1 : -1;
+    return 2 * (bad->counts[i] - bad->counts[j]) + is_slow(r, i) - is_slow(r, j);
+}
+
+/* Adds the weights of the bad links, whichever end reports them, unless they blame too many nodes. */
+static void weigh_links(struct round *r, enum slow_cause cause)
+{
+    struct bad_links bad = {0};
+    struct node_set tied = {0}, domains = {0};
+    int32_t weights[NODES_MAX] = {0};
+    uint32_t suspects = 0, suspect_domains = 0;
+
+    find_bad_links(r, cause, &bad);
+    summarize_domains(r, cause, &bad);
+    for (uint32_t i = 0; i < r->count; i++) {
+        int blame = -1;
+
+        for (uint32_t j = 0; bad.counts[i] > 0 && j < r->count; j++)
+            if (node_set_has(&bad.peers[i], j))
+                blame = MAX(blame, blame_link(r, &bad, cause, i, j));
+        if (blame < 0)
+            continue;
+        weights[i] = blame == 0 && cause == SLOW_PAUSES ? SHARED : FULL;
+        node_set_put(&tied, r->places[i], blame == 0);
+        suspects++;
+        suspect_domains += !node_set_has(&domains, r->domain_of[i]);
+        node_set_put(&domains, r->domain_of[i], true);
+    }
+    if (suspects > MAX(2, (r->count - 1) / 2) && suspect_domains > 1)
+        return;
+    for (uint32_t i = 0; i < r->count; i++)
+        r->weights[i][cause] = MAX(r->weights[i][cause], weights[i]);
+    node_set_add_all(&r->tied, &tied);
 }
 
 /* ---- Nodes ---- */
 
+/* The times of the other nodes, and of those among them that are outside the node's domain. */
+struct others {
+    struct latency_group all, outside;
+};
+
+static void others_add(struct others *others, bool is_outside, uint64_t us)
+{
+    latency_group_add(&others->all, us);
+    if (is_outside)
+        latency_group_add(&others->outside, us);
+}
+
+static uint64_t worst_outside(const struct others *others)
+{
+    return (others->outside.count > 0 ? &others->outside : &others->all)->worst_us[0];
+}
+
+/* With two domains, a busy tablet has two replicas in one of them, so its third must excuse them. */
+static uint64_t usual_disk_time(const struct round *r, const struct others *disks)
+{
+    const bool ignores_worst = r->cluster->has_three_domains && disks->outside.count > 0;
+
+    return MIN(latency_group_usual(&disks->all),
+               ignores_worst ? latency_group_usual(&disks->outside) : worst_outside(disks));
+}
+
+/* The leader is close to its own domain, so only a third domain shows that another is too far. */
+static uint64_t usual_probe_time(const struct round *r, const struct others *probes)
+{
+    return MIN(latency_group_usual(&probes->all),
+               r->cluster->has_three_domains ? worst_outside(probes) : UINT64_MAX);
+}
+
 static void weigh_node(struct round *r, uint32_t i)
 {
     const struct disk_times *disk = &r->nodes[i]->evidence->disk;
-    struct latency_group disks = {0}, disk_pauses = {0}, probes = {0}, pauses = {0};
+    struct others disks = {0}, disk_pauses = {0}, probes = {0}, pauses = {0};
     const bool slow = is_slow(r, i);
     int32_t *weights = r->weights[i];
     uint32_t writers = 0, late = 0;
 
     for (uint32_t j = 0; j < r->count; j++) {
+        const bool is_outside = r->domain_of[j] != r->domain_of[i];
+
         if (j == i)
             continue;
-        latency_group_add(&disks, disk_times_usual(&r->nodes[j]->evidence->disk));
-        latency_group_add(&disk_pauses, r->nodes[j]->evidence->disk.small_us);
-        latency_group_add(&probes, r->nodes[j]->round_trip_us);
-        latency_group_add(&pauses, r->nodes[j]->pause_us);
+        others_add(&disks, is_outside, disk_times_usual(&r->nodes[j]->evidence->disk));
+        others_add(&disk_pauses, is_outside, r->nodes[j]->evidence->disk.small_us);
+        others_add(&probes, is_outside, r->nodes[j]->round_trip_us);
+        others_add(&pauses, is_outside, r->nodes[j]->pause_us);
     }
-    const uint64_t usual_us = latency_group_usual(&disks) + busy_time(r, i);
+    const uint64_t usual_us = usual_disk_time(r, &disks) + busy_time(r, i);
     for (uint32_t j = 0; j < r->count; j++) {
         if (j == i || is_slow(r, j) || !report_of(r, j, i)->was_written)
             continue;
@@ -168,9 +368,10 @@ static void weigh_node(struct round *r, uint32_t i)
     }
     weights[SLOW_WRITES] = FULL * (late > 0 && 2 * late >= writers);
     if (is_evidence(SLOW_LINK, r->nodes[i]->round_trip_us,
-                    latency_group_usual(&probes) + busy_time(r, i), slow))
+                    usual_probe_time(r, &probes) + busy_time(r, i), slow))
         weights[SLOW_LINK] = FULL;
-    if (is_evidence(SLOW_PAUSES, r->nodes[i]->pause_us, pauses.worst_us[0] + busy_time(r, i), slow))
+    if (is_evidence(SLOW_PAUSES, r->nodes[i]->pause_us, worst_outside(&pauses) + busy_time(r, i),
+                    slow))
         weights[SLOW_PAUSES] = FULL;
     /* Large writes that delay nobody, as of a compaction or a move, explain a slow disk. */
     if (!slow && late == 0 && disk->large_us > 0 && disk->oldest_us < VERDICT_SCORE_MS * 1000)
@@ -179,17 +380,21 @@ static void weigh_node(struct round *r, uint32_t i)
     weights[SLOW_DISK] = FULL * is_evidence(SLOW_DISK, disk->sync_us, usual_us, slow);
     weights[SLOW_DISK_PAUSES] =
         FULL * is_evidence(SLOW_DISK_PAUSES, disk->small_us,
-                           MAX(usual_us, latency_group_usual(&disk_pauses)), slow);
+                           MAX(usual_us, usual_disk_time(r, &disk_pauses)), slow);
 }
 
 /* The score of an intermittent cause fades slowly. It falls fast, and below zero, while the symptom is
- * elsewhere, so that pauses of all nodes in turn lead to no verdict. */
+ * only in other domains, so that pauses of all nodes in turn lead to no verdict. */
 static void add_scores(const struct round *r, enum slow_cause cause, int32_t elapsed_ms)
 {
+    struct node_set suspect_domains = {0};
     bool has_suspect = false;
 
     for (uint32_t i = 0; i < r->count; i++)
-        has_suspect |= r->weights[i][cause] > 0 && !is_slow(r, i);
+        if (r->weights[i][cause] > 0 && !is_slow(r, i)) {
+            node_set_put(&suspect_domains, r->domain_of[i], true);
+            has_suspect = true;
+        }
     for (uint32_t i = 0; i < r->count; i++) {
         int32_t *score = &r->nodes[i]->verdict->scores_ms[cause];
         const int32_t step = elapsed_ms * causes[cause].speed;
@@ -199,7 +404,7 @@ static void add_scores(const struct round *r, enum slow_cause cause, int32_t ela
             r->nodes[i]->verdict->calm_ms = 0;
         } else if (!causes[cause].is_intermittent) {
             *score = MAX(*score - step, 0);
-        } else if (has_suspect) {
+        } else if (has_suspect && !node_set_has(&suspect_domains, r->domain_of[i])) {
             *score = MAX(*score + step * CONTRARY / FULL, -2 * VERDICT_SCORE_MS);
         } else {
             *score = *score < 0 ? MIN(*score + step / 2, 0) : MAX(*score - step / FULL, 0);
@@ -207,29 +412,47 @@ static void add_scores(const struct round *r, enum slow_cause cause, int32_t ela
     }
 }
 
-static void compare(const struct verdict_input *nodes, uint32_t count, uint32_t elapsed_ms)
+static void begin_round(struct round *r)
 {
-    struct round r = {0};
+    const struct cluster *c = r->cluster;
 
-    for (uint32_t i = 0; i < count; i++)
-        if (nodes[i].evidence != NULL && nodes[i].verdict->present_ms >= SETTLE_MS) {
-            r.places[r.count] = i;
-            r.nodes[r.count++] = &nodes[i];
-        }
+    for (uint32_t domain = 0; domain < c->count; domain++) {
+        const uint32_t first = r->count;
+
+        for (uint32_t i = domain; i < c->count; i++)
+            if (c->domains[i] == domain && c->nodes[i].evidence != NULL &&
+                c->nodes[i].verdict->present_ms >= SETTLE_MS) {
+                r->places[r->count] = i;
+                r->domain_of[r->count] = (uint8_t)r->domain_count;
+                r->nodes[r->count++] = &c->nodes[i];
+            }
+        if (r->count > first)
+            r->domains[r->domain_count++] = (struct domain){first, r->count - first};
+    }
+}
+
+/* Updates the scores. Returns the nodes that are blamed no more than the other end of a link. */
+static struct node_set compare(const struct cluster *c, uint32_t elapsed_ms)
+{
+    struct round r = {.cluster = c};
+
+    begin_round(&r);
+    for (uint32_t i = 0; i < r.count && r.count > 1; i++)
+        weigh_node(&r, i);
     weigh_links(&r, SLOW_LINK_DOWN);
     weigh_links(&r, SLOW_LINK);
     weigh_links(&r, SLOW_PAUSES);
-    for (uint32_t i = 0; i < r.count && r.count > 1; i++)
-        weigh_node(&r, i);
     for (enum slow_cause cause = SLOW_NONE + 1; cause < SLOW_CAUSES; cause++)
         add_scores(&r, cause, (int32_t)elapsed_ms);
+    return r.tied;
 }
 
 /* ---- Verdicts ---- */
 
-/* One silence is a failure, which needs no verdict. If half of the nodes are silent, the fault is
- * probably the leader's. */
-static void advance(struct node_verdict *v, bool is_silent, bool is_minority, uint32_t elapsed_ms)
+/* One silence is a failure, which needs no verdict. Unless the silent nodes are a minority, the
+ * fault is probably the leader's. */
+static void advance(struct node_verdict *v, bool is_silent, bool few_are_silent,
+                    uint32_t elapsed_ms)
 {
     if (is_silent && v->present_ms > 0) {
         v->gap_ms = v->was_silent && v->present_ms < SILENCE_GAP_MS ? v->present_ms : 0;
@@ -243,7 +466,7 @@ static void advance(struct node_verdict *v, bool is_silent, bool is_minority, ui
     if (v->silent_ms >=
         SILENCE_GAP_MS) /* it is down, and must not count toward the limit on verdicts */
         *v = (struct node_verdict){.relapses = v->relapses, .memory_ms = v->memory_ms};
-    v->was_silent &= is_minority;
+    v->was_silent &= few_are_silent;
     if (is_silent && v->was_silent && v->gap_ms != 0)
         v->scores_ms[SLOW_PAUSES] = VERDICT_SCORE_MS;
     v->present_ms = is_silent ? 0 : MIN(v->present_ms + elapsed_ms, VERDICT_MEMORY_MS);
@@ -262,51 +485,76 @@ static uint32_t hold_ms(const struct node_verdict *v)
     return MIN(MAX(first_ms, v->gap_ms) << MIN(v->relapses, 4), VERDICT_HOLD_MS_MAX);
 }
 
+/* The first cause with a full score, if there is evidence against the node now. */
 static enum slow_cause proven_cause(const struct node_verdict *v)
 {
-    for (enum slow_cause cause = SLOW_NONE + 1; cause < SLOW_CAUSES; cause++)
+    for (enum slow_cause cause = SLOW_NONE + 1; v->calm_ms == 0 && cause < SLOW_CAUSES; cause++)
         if (v->scores_ms[cause] >= VERDICT_SCORE_MS)
             return cause;
     return SLOW_NONE;
 }
 
+/* Ends the verdict of a slow node, or changes its cause. */
+static void review(struct node_verdict *v)
+{
+    const enum slow_cause cause = proven_cause(v);
+
+    /* The evidence for a later cause may only be slower to fade. */
+    if (v->calm_ms >= hold_ms(v))
+        v->cause = SLOW_NONE;
+    else if (cause != SLOW_NONE && (cause < v->cause || v->scores_ms[v->cause] <= 0))
+        v->cause = cause;
+}
+
+/* Gives a node its verdict, if the slow nodes remain a minority. Nodes that seem to have recovered make room
+ * for it. Returns whether it did. */
+static bool give_verdict(const struct cluster *c, uint32_t index, enum slow_cause cause)
+{
+    struct node_verdict *v = c->nodes[index].verdict;
+    struct node_set slow = {0};
+
+    for (uint32_t i = 0; i < c->count; i++)
+        node_set_put(&slow, i, i == index || c->nodes[i].verdict->cause != SLOW_NONE);
+    for (uint32_t i = c->count; i-- > 0;)
+        if (c->nodes[i].verdict->calm_ms >= VERDICT_HOLD_MS && node_set_has(&slow, i))
+            node_set_put(&slow, i, is_minority(c, &slow));
+    /* Loads can wait for a node that is merely slow, but not for one that they cannot reach. */
+    for (uint32_t i = c->count; cause == SLOW_LINK_DOWN && i-- > 0;)
+        if (c->nodes[i].verdict->cause > SLOW_LINK_DOWN && node_set_has(&slow, i))
+            node_set_put(&slow, i, is_minority(c, &slow));
+    if (!is_minority(c, &slow))
+        return false;
+    for (uint32_t i = 0; i < c->count; i++)
+        if (!node_set_has(&slow, i))
+            c->nodes[i].verdict->cause = SLOW_NONE;
+    v->cause = cause;
+    v->relapses = v->memory_ms > 0 ? v->relapses + 1 : 0;
+    return true;
+}
+
 void verdict_update(const struct verdict_input *nodes, uint32_t count, uint32_t elapsed_ms)
 {
-    struct node_verdict *candidate = NULL, *recovered = NULL, *usable = NULL;
-    uint32_t silent = 0, slow = 0;
+    struct cluster c = {.nodes = nodes, .count = count};
+    struct node_set silent = {0};
+    bool has_new_verdict = false;
 
+    find_domains(&c);
     for (uint32_t i = 0; i < count; i++)
-        silent += nodes[i].is_silent;
+        node_set_put(&silent, i, nodes[i].is_silent);
+    const bool few_are_silent = is_minority(&c, &silent);
     for (uint32_t i = 0; i < count; i++)
-        advance(nodes[i].verdict, nodes[i].is_silent, 2 * silent < count, elapsed_ms);
-    compare(nodes, count, elapsed_ms);
-    for (uint32_t i = 0; i < count; i++) {
-        struct node_verdict *v = nodes[i].verdict;
-        const enum slow_cause cause = v->calm_ms == 0 ? proven_cause(v) : SLOW_NONE;
+        advance(nodes[i].verdict, nodes[i].is_silent, few_are_silent, elapsed_ms);
+    const struct node_set tied = compare(&c, elapsed_ms);
+    for (uint32_t i = 0; i < count; i++)
+        if (nodes[i].verdict->cause != SLOW_NONE)
+            review(nodes[i].verdict);
+    for (enum slow_cause cause = SLOW_NONE + 1; cause < SLOW_CAUSES; cause++)
+        for (uint32_t i = count; i-- > 0;) {
+            /* A verdict on one end of a link clears the other end in the next round. */
+            const bool may_be_cleared = has_new_verdict && node_set_has(&tied, i);
 
-        if (v->cause == SLOW_NONE) {
-            if (cause != SLOW_NONE && (candidate == NULL || cause <= proven_cause(candidate)))
-                candidate = v;
-        } else if (v->calm_ms >= hold_ms(v)) {
-            v->cause = SLOW_NONE;
-        } else {
-            /* The evidence for a later cause may only be slower to fade. */
-            if (cause != SLOW_NONE && (cause < v->cause || v->scores_ms[v->cause] <= 0))
-                v->cause = cause;
-            recovered = v->calm_ms >= VERDICT_HOLD_MS ? v : recovered;
-            usable = v->cause > SLOW_LINK_DOWN ? v : usable;
-            slow++;
+            if (nodes[i].verdict->cause == SLOW_NONE && proven_cause(nodes[i].verdict) == cause &&
+                !may_be_cleared)
+                has_new_verdict |= give_verdict(&c, i, cause);
         }
-    }
-    /* Loads can wait for a node that is merely slow, but not for one that they cannot reach. */
-    if (recovered == NULL && candidate != NULL && proven_cause(candidate) == SLOW_LINK_DOWN)
-        recovered = usable;
-    /* One at a time, since a verdict on one end of a link clears the other end. */
-    const bool is_full = 2 * (slow + 1) >= count;
-    if (candidate == NULL || (is_full && recovered == NULL))
-        return;
-    if (is_full)
-        recovered->cause = SLOW_NONE;
-    candidate->cause = proven_cause(candidate);
-    candidate->relapses = candidate->memory_ms > 0 ? candidate->relapses + 1 : 0;
 }

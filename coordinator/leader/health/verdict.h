@@ -35,10 +35,12 @@ struct verdict_input {
     const struct node_evidence *evidence; /* NULL if it has sent none, or is stopping */
     struct node_verdict *verdict;
     uint64_t pause_us; /* the recent peak of the leader's wait for a ping */
+    uint8_t domain;    /* the index of the first node in its failure domain */
 };
 
-/* Advances the verdicts of all participants, at most NODES_MAX, by elapsed_ms. Fewer than half are slow
- * afterwards, if that was so before. */
+/* Advances the verdicts of all participants, at most NODES_MAX, by elapsed_ms. The slow ones are a
+ * minority afterwards, if that was so before: fewer than half of the nodes, or all in one failure domain
+ * that is one of at least three or has at most half of the nodes. */
 void verdict_update(const struct verdict_input *nodes, uint32_t count, uint32_t elapsed_ms);
 /* Whether the verdict depends on sync times, which idle nodes lack. */
 bool verdict_wants_syncs(const struct node_verdict *verdict);

@@ -48,12 +48,16 @@ static bool stopped(void *ctx, struct tg_errmsg *msg)
     return true;
 }
 
-static void setup_with(struct fixture *f, bool write_all, bool holds_pieces)
+/* `peers` has an entry for each replica, or is NULL. */
+static void setup_nodes(struct fixture *f, bool write_all, bool holds_pieces, uint32_t replicas,
+                        const struct participant_verdict *peers)
 {
     memset(f, 0, sizeof *f);
     fake_load_world_init(&f->world, KEY_DUPLICATE, 1, "k INT", BUCKETS);
-    f->world.replicas = 3;
+    f->world.replicas = replicas;
     pthread_mutex_init(&f->monitor.lock, NULL);
+    if (peers != NULL)
+        peer_monitor_follow(&f->monitor, 1, peers, replicas);
     f->world.calls.monitor = &f->monitor;
     f->world.write_all = write_all;
     msg_txn_begin_reply_init(&f->plan);
@@ -77,6 +81,11 @@ static void setup_with(struct fixture *f, bool write_all, bool holds_pieces)
         f->metas[b].table = f->plan.table;
         f->digests[b] = digest_stream_open();
     }
+}
+
+static void setup_with(struct fixture *f, bool write_all, bool holds_pieces)
+{
+    setup_nodes(f, write_all, holds_pieces, 3, NULL);
 }
 
 static void setup(struct fixture *f, bool write_all)
@@ -424,6 +433,30 @@ static void test_slow_replica_does_not_replace_a_late_one(void **state)
     teardown(&f);
 }
 
+static void test_late_replicas_are_reported_if_they_share_a_domain(void **state)
+{
+    static struct node_evidence evidence;
+
+    (void)state;
+    for (uint16_t domain = 3; domain <= 4; domain++) {
+        const struct participant_verdict peers[] = {{.node = 1, .domain = 1},
+                                                    {.node = 2, .domain = 2},
+                                                    {.node = 3, .domain = 3},
+                                                    {.node = 4, .domain = domain}};
+        struct fixture f;
+
+        setup_nodes(&f, false, false, 4, peers);
+        f.world.silent[3] = f.world.silent[4] = true;
+        assert_int_equal(put_and_seal(&f), TG_QUORUM);
+        f.monitor.clock = &fast;
+        f.monitor.peers[2].written_us = f.monitor.peers[3].written_us = now_us; /* no tick runs */
+        peer_monitor_report(&f.monitor, &evidence);
+        assert_int_equal(evidence.peers[2].late_us > 0, domain == 3);
+        assert_int_equal(evidence.peers[3].late_us > 0, domain == 3);
+        teardown(&f);
+    }
+}
+
 static void test_queue_of_slow_replica_is_bounded_unless_needed(void **state)
 {
     (void)state;
@@ -508,6 +541,7 @@ int main(void)
         cmocka_unit_test(test_catching_up_replica_is_not_in_quorum),
         cmocka_unit_test(test_slow_replica_is_awaited_only_for_a_quorum),
         cmocka_unit_test(test_slow_replica_does_not_replace_a_late_one),
+        cmocka_unit_test(test_late_replicas_are_reported_if_they_share_a_domain),
         cmocka_unit_test(test_queue_of_slow_replica_is_bounded_unless_needed),
         cmocka_unit_test(test_slow_replica_that_catches_up_replaces_a_failed_one),
         cmocka_unit_test(test_plan_may_span_all_participants),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Three coordinators measure modelled links and judge each other. Node 1 leads, and nodes 4 to 6 are
- * participants. */
+ * participants, or more if there are zones. */
 #include "coordinator/leader/health/coordinator_verdict.h"
 
 #include <setjmp.h>
@@ -12,7 +12,7 @@
 
 #include "coordinator/leader/health/link_watch.h"
 
-enum { FAULT_AT_MS = 20000, LOST = PEER_TIMEOUT_MS };
+enum { FAULT_AT_MS = 20000, LOST = PEER_TIMEOUT_MS, NODES = 12 };
 enum { N1 = 2, N2 = 4, N3 = 8, N4 = 16, N5 = 32, N6 = 64, PARTICIPANTS = N4 | N5 | N6, ALL = 126 };
 
 struct fault {
@@ -20,10 +20,13 @@ struct fault {
     unsigned delay_ms, loss_percent, sync_ms;
     bool pauses, is_busy;
     unsigned on_ms, period_ms; /* if it is intermittent */
+    const char *zones;         /* a letter for each node */
+    unsigned distance_ms;      /* between zones, from the start */
 };
 
 static struct {
     struct fault fault;
+    struct participants participants;
     uint64_t ms, random;
     unsigned self;
     struct node {
@@ -35,7 +38,7 @@ static struct {
             void *data;
             uint64_t due_ms;
             int err;
-        } pings[7];
+        } pings[NODES + 1];
     } nodes[4];
 } w;
 
@@ -65,14 +68,14 @@ static void call(struct network *network, struct network_node to, uint16_t type,
     if ((is_sick(w.self) && (w.fault.peers >> to.id & 1) != 0) ||
         (is_sick(to.id) && (w.fault.peers >> w.self & 1) != 0))
         ms += w.fault.delay_ms + ((w.random >> 33) % 100 < w.fault.loss_percent ? 200 : 0);
+    if (w.fault.zones != NULL && w.fault.zones[w.self - 1] != w.fault.zones[to.id - 1])
+        ms += w.fault.distance_ms;
     w.nodes[w.self].pings[to.id] =
         (struct ping){done, data, w.ms + ms, ms > timeout_ms ? TG_TIMEOUT : 0};
 }
 
 static uint64_t step(struct node *node)
 {
-    static const struct participants participants = {
-        .count = 3, .list = {{.node = 4}, {.node = 5}, {.node = 6}}};
     static const struct coordinators members = {
         .count = 2,
         .list = {{.id = 2, .status = COORDINATOR_VOTING}, {.id = 3, .status = COORDINATOR_VOTING}}};
@@ -81,7 +84,7 @@ static uint64_t step(struct node *node)
     node->busy_us += is_sick(w.self) && w.fault.is_busy ? 1000 : 0;
     if (is_sick(w.self) && w.fault.pauses)
         return 0;
-    for (unsigned i = 1; i <= 6; i++) {
+    for (unsigned i = 1; i <= NODES; i++) {
         struct ping *ping = &node->pings[i];
 
         if (ping->done != NULL && ping->due_ms <= w.ms && !(is_sick(i) && w.fault.pauses)) {
@@ -92,12 +95,13 @@ static uint64_t step(struct node *node)
     for (unsigned i = 1; i <= 3 && phase_ms % PEER_POLL_MS == 0; i++) {
         struct msg_status_reply status = {.coordinator = i, .wall_us = us};
 
+        status.zone[0] = w.nodes[i].peers.own.zone[0];
         peer_table_report(&w.nodes[i].peers, us, &status.vitals);
         peer_table_update(&node->peers, &status, us, us);
     }
     node->peers.own.vitals.sync_us = 1000 + (is_sick(w.self) ? w.fault.sync_ms * 1000 : 0);
-    return phase_ms % 50 == 0 && link_watch_tick(&node->watch, &node->peers, &participants)
-               ? coordinator_verdict_update(&node->peers, &members, us, us)
+    return phase_ms % 50 == 0 && link_watch_tick(&node->watch, &node->peers, &w.participants)
+               ? coordinator_verdict_update(&node->peers, &members, &w.participants, us, us)
                : 0;
 }
 
@@ -114,10 +118,18 @@ static unsigned run(struct fault fault)
 
     memset(&w, 0, sizeof w);
     w.fault = fault;
+    w.participants.count = fault.zones != NULL ? NODES - 3 : 3;
+    for (unsigned i = 0; i < w.participants.count; i++) {
+        w.participants.list[i].node = 4 + i;
+        if (fault.zones != NULL)
+            w.participants.list[i].zone[0] = fault.zones[3 + i];
+    }
     for (unsigned i = 1; i <= 3; i++) {
         w.nodes[i].watch =
             (struct link_watch){.network = &network, .clock = &clock, .busy_us = busy_us};
         peer_table_set(&w.nodes[i].peers, i, &infos);
+        if (fault.zones != NULL)
+            w.nodes[i].peers.own.zone[0] = fault.zones[i - 1];
     }
     for (w.ms = 1; w.ms < FAULT_AT_MS + 60000 && (found & HANDS_OVER) == 0; w.ms++)
         for (w.self = 1; w.self <= 3; w.self++) {
@@ -190,6 +202,22 @@ static void test_nobody_is_the_odd_one(void **state)
     EXPECT(0, N1, .is_busy = true, .peers = ALL, .delay_ms = 50, .sync_ms = 50);
 }
 
+static void test_distance_between_zones_is_no_fault(void **state)
+{
+    (void)state;
+    EXPECT(0, 0, .zones = "abcabbbbbbcc", .distance_ms = 10);
+    EXPECT(0, 0, .zones = "aabaaaaabbbb", .distance_ms = 10);
+}
+
+static void test_leader_in_a_sick_zone_hands_over(void **state)
+{
+    const unsigned zone = N1 | 0x1f0;
+
+    (void)state;
+    EXPECT(N1 | HANDS_OVER, zone, .peers = ~zone, .delay_ms = 50, .zones = "abcaaaaabbcc");
+    EXPECT(N1 | HANDS_OVER, zone, .peers = ~zone, .loss_percent = 10, .zones = "abcaaaaabbcc");
+}
+
 static void test_pause_between_hand_overs_spreads_and_ends(void **state)
 {
     (void)state;
@@ -225,6 +253,8 @@ int main(void)
         cmocka_unit_test(test_sick_follower_is_only_named),
         cmocka_unit_test(test_flapping_link_is_named_until_it_recovers),
         cmocka_unit_test(test_nobody_is_the_odd_one),
+        cmocka_unit_test(test_distance_between_zones_is_no_fault),
+        cmocka_unit_test(test_leader_in_a_sick_zone_hands_over),
         cmocka_unit_test(test_lost_packets_are_evidence_against_a_participant),
         cmocka_unit_test(test_pause_between_hand_overs_spreads_and_ends),
     };

@@ -249,6 +249,34 @@ static void test_rebucketing_avoids_unfit_nodes(void **state)
     state_builder_close(&b);
 }
 
+static void test_lagging_zone_is_avoided_whatever_its_size(void **state)
+{
+    static const struct participants participants = {.count = 5,
+                                                     .list = {{.node = 1, .zone = "a"},
+                                                              {.node = 2, .zone = "a"},
+                                                              {.node = 3, .zone = "a"},
+                                                              {.node = 4, .zone = "b"},
+                                                              {.node = 5, .zone = "c"}}};
+    struct health health;
+
+    (void)state;
+    health_init(&health, 5000, 0);
+    for (node_id last_lagging = 3; last_lagging <= 4; last_lagging++) {
+        for (node_id node = 1; node <= participants.count; node++) {
+            struct msg_heartbeat message = {.node = node, .epoch = 1};
+            struct msg_heartbeat_reply reply = {0};
+
+            assert_int_equal(health_record_heartbeat(&health, &message, 1), 0);
+            health_share_verdicts(&health, &participants, &message, node <= last_lagging, &reply);
+            assert_int_equal(reply.peers[3].domain, 4);
+            free(reply.peers);
+        }
+        assert_int_equal(health_rank(&health, 1, 1),
+                         last_lagging == 3 ? RANK_LAGGING : RANK_SERVING);
+    }
+    health_close(&health);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -260,6 +288,7 @@ int main(void)
         cmocka_unit_test(test_heartbeat_reports_dead_transactions),
         cmocka_unit_test(test_moved_tablet_dropped_only_after_barrier),
         cmocka_unit_test(test_suspect_until_next_heartbeat),
+        cmocka_unit_test(test_lagging_zone_is_avoided_whatever_its_size),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,11 +14,13 @@ static struct verdict_input nodes[NODES_MAX];
 static struct node_evidence evidence[NODES_MAX];
 static struct node_verdict verdicts[NODES_MAX];
 static uint32_t count, ever_slow;
+static uint8_t domains[NODES_MAX];
 
 static void heal(void)
 {
     for (uint32_t i = 0; i < count; i++) {
-        nodes[i] = (struct verdict_input){i + 1, false, 200, &evidence[i], &verdicts[i], 0};
+        nodes[i] =
+            (struct verdict_input){i + 1, false, 200, &evidence[i], &verdicts[i], 0, domains[i]};
         evidence[i] = (struct node_evidence){.disk.sync_us = MS, .count = count};
         for (uint32_t j = 0; j < count; j++)
             evidence[i].peers[j] = (struct peer_report){.node = j + 1, .round_trip_us = 200};
@@ -40,13 +42,23 @@ static uint32_t run(uint32_t ms)
     return slow;
 }
 
-static void start(uint32_t participants)
+/* Each letter of the layout is the zone of a node. */
+static void start_zones(const char *layout)
 {
-    count = participants;
+    count = (uint32_t)strlen(layout);
+    for (uint32_t i = 0; i < count; i++)
+        domains[i] = (uint8_t)(strchr(layout, layout[i]) - layout);
     ever_slow = 0;
     memset(verdicts, 0, sizeof verdicts);
     heal();
     run(5000);
+}
+
+static void start(uint32_t participants)
+{
+    char layout[NODES_MAX + 1] = {0};
+
+    start_zones(memset(layout, 'a', participants));
 }
 
 static void test_slow_disk_is_marked_and_cleared(void **state)
@@ -231,6 +243,281 @@ static void test_slow_link_in_a_large_cluster(void **state)
     }
 }
 
+/* ---- Failure domains ---- */
+
+static const char *const LAYOUTS[] = {"abcabc",      "abcabcabc",    "aaaabbbbcccc", "aaaaabbbcc",
+                                      "aaaaaabbbcc", "baaaaaaaaaac", "aabbc",        "aaaabcde"};
+
+#define EACH_LAYOUT(layout)                                                                        \
+    for (const char *const *layout = LAYOUTS; layout < LAYOUTS + sizeof LAYOUTS / sizeof *LAYOUTS; \
+         layout++)
+
+static uint32_t zone(const char *layout, char letter)
+{
+    uint32_t members = 0;
+
+    for (uint32_t i = 0; layout[i] != '\0'; i++)
+        members |= (uint32_t)(layout[i] == letter) << i;
+    return members;
+}
+
+/* Makes the nodes in `from` report the symptom of their links to those in `to`. */
+static void report_links(enum slow_cause cause, uint32_t from, uint32_t to)
+{
+    for (uint32_t i = 0; i < count; i++)
+        for (uint32_t j = 0; j < count; j++) {
+            struct peer_report *report = &evidence[i].peers[j];
+
+            if (i == j || (from >> i % 32 & to >> j % 32 & 1) == 0)
+                continue;
+            if (cause == SLOW_LINK_DOWN)
+                report->silent_us = 2000 * MS;
+            else if (cause == SLOW_LINK)
+                report->round_trip_us = 50 * MS;
+            else
+                report->pause_us = 500 * MS;
+        }
+}
+
+static void sicken(enum slow_cause cause, uint32_t sick)
+{
+    if (cause == SLOW_LINK_DOWN || cause == SLOW_LINK || cause == SLOW_PAUSES)
+        report_links(cause, sick, ~sick);
+    for (uint32_t i = 0; i < count; i++) {
+        if ((sick >> i % 32 & 1) == 0)
+            continue;
+        if (cause == SLOW_DISK)
+            evidence[i].disk.sync_us = 300 * MS;
+        if (cause == SLOW_DISK_STALLED)
+            evidence[i].disk.oldest_us = 2000 * MS;
+        if (cause == SLOW_DISK_PAUSES)
+            evidence[i].disk.small_us = 500 * MS;
+    }
+}
+
+static uint32_t time_to_verdict(enum slow_cause cause)
+{
+    return cause <= SLOW_LINK_DOWN ? VERDICT_SCORE_MS / 4 : VERDICT_SCORE_MS;
+}
+
+static void expect_only(uint32_t sick, uint32_t within_ms)
+{
+    assert_int_equal(run(within_ms), sick);
+    assert_int_equal(run(10000), sick);
+    assert_int_equal(ever_slow, sick);
+}
+
+static void test_zone_is_marked_as_soon_as_one_node(void **state)
+{
+    (void)state;
+    EACH_LAYOUT(layout)
+    for (char letter = 'a'; letter <= 'c'; letter++)
+        for (enum slow_cause cause = SLOW_DISK_STALLED; cause < SLOW_WRITES; cause++) {
+            start_zones(*layout);
+            sicken(cause, zone(*layout, letter));
+            expect_only(zone(*layout, letter), time_to_verdict(cause));
+            heal();
+            assert_int_equal(run(VERDICT_INTERMITTENT_HOLD_MS), 0);
+        }
+}
+
+static void test_zone_of_33_is_marked_at_once(void **state)
+{
+    char layout[100] = {0};
+
+    (void)state;
+    for (uint32_t i = 0; i < 99; i++)
+        layout[i] = (char)('a' + i % 3);
+    start_zones(layout);
+    for (uint32_t i = 1; i < count; i += 3)
+        evidence[i].disk.sync_us = 300 * MS;
+    run(VERDICT_SCORE_MS);
+    for (uint32_t i = 0; i < count; i++)
+        assert_int_equal(verdicts[i].cause, i % 3 == 1 ? SLOW_DISK : SLOW_NONE);
+}
+
+static void test_three_slow_disks_of_a_zone_are_marked(void **state)
+{
+    (void)state;
+    start_zones("aaaabbbbcccc");
+    sicken(SLOW_DISK, 0x70);
+    expect_only(0x70, VERDICT_SCORE_MS);
+}
+
+static void test_any_one_or_two_nodes_are_marked_among_zones(void **state)
+{
+    static const char *const layouts[] = {"abcabc", "aabbc", "aaabbc", "aaabbb", "aaaab"};
+
+    (void)state;
+    for (size_t l = 0; l < sizeof layouts / sizeof *layouts; l++)
+        for (uint32_t i = 0; layouts[l][i] != '\0'; i++)
+            for (uint32_t j = 0; j <= i; j++)
+                for (enum slow_cause cause = SLOW_DISK_STALLED; cause < SLOW_WRITES; cause++) {
+                    const uint32_t sick = 1u << i | 1u << j;
+
+                    start_zones(layouts[l]);
+                    sicken(cause, 1u << i);
+                    sicken(cause, 1u << j);
+                    expect_only(sick, time_to_verdict(cause));
+                }
+}
+
+/* Heartbeats arrive one after another, and the first must not decide. */
+static void test_one_of_two_zones_with_bad_links_is_marked(void **state)
+{
+    static const struct {
+        const char *layout;
+        char blamed;
+    } cases[] = {{"aaaabbbbcccc", 'c'}, {"acbacbacb", 'b'}, {"aaabbccccc", 'b'}, {"abbbbbc", 'c'}};
+
+    (void)state;
+    for (size_t k = 0; k < sizeof cases / sizeof *cases; k++)
+        for (enum slow_cause cause = SLOW_LINK_DOWN; cause <= SLOW_PAUSES; cause++) {
+            const uint32_t b = zone(cases[k].layout, 'b'), c = zone(cases[k].layout, 'c');
+
+            if (cause == SLOW_DISK)
+                continue;
+            start_zones(cases[k].layout);
+            report_links(cause, b & -b, c);
+            report_links(cause, c & -c, b);
+            run(2 * ROUND_MS);
+            report_links(cause, b, c);
+            expect_only(zone(cases[k].layout, cases[k].blamed), time_to_verdict(cause));
+        }
+}
+
+static void test_zone_of_the_leader_is_kept(void **state)
+{
+    (void)state;
+    for (uint32_t far = 0x0f0; far <= 0xf00; far <<= 4) {
+        start_zones("aaaabbbbcccc");
+        report_links(SLOW_LINK, 0x0f0, 0xf00);
+        for (uint32_t i = 0; i < count; i++)
+            nodes[i].round_trip_us = (far >> i & 1) != 0 ? 50 * MS : 200;
+        expect_only(far, VERDICT_SCORE_MS);
+    }
+}
+
+static void test_node_that_is_cut_from_a_zone_is_marked(void **state)
+{
+    (void)state;
+    start_zones("aaaabbbbcccc");
+    report_links(SLOW_LINK_DOWN, 0x001, 0xf00);
+    expect_only(0x001, 1000);
+    start_zones("aaaabbbbcccc");
+    report_links(SLOW_LINK_DOWN, 0x001, 0x002);
+    expect_only(0x002, 1000);
+}
+
+/* Each second, packet loss shows on a different part of the links. */
+static void test_lossy_zone_is_marked(void **state)
+{
+    uint64_t random = 1;
+
+    (void)state;
+    for (uint32_t trial = 0; trial < 20; trial++) {
+        const uint32_t peers = trial % 2 == 0 ? 0x0ff : 0x0f0;
+
+        start_zones("aaaabbbbcccc");
+        for (uint32_t second = 1; second <= 40; second++) {
+            heal();
+            for (uint32_t link = 0; link < count * count; link++) {
+                random = random * 6364136223846793005u + 1442695040888963407u;
+                if ((random >> 33) % 100 < 70)
+                    report_links(SLOW_PAUSES, 0xf00 & 1u << link / count,
+                                 peers & 1u << link % count);
+            }
+            const uint32_t slow = run(1000);
+            if (second >= 10)
+                assert_int_equal(slow, 0xf00);
+        }
+    }
+}
+
+static void test_second_silence_of_a_zone_makes_verdicts(void **state)
+{
+    (void)state;
+    EACH_LAYOUT(layout)
+    {
+        start_zones(*layout);
+        for (int round = 0; round < 2; round++) {
+            for (uint32_t i = 0; i < count; i++)
+                nodes[i].is_silent = (*layout)[i] == 'a';
+            assert_int_equal(run(ROUND_MS), round > 0 ? zone(*layout, 'a') : 0);
+            heal();
+            run(5000);
+        }
+    }
+}
+
+static void test_cut_zone_takes_the_place_of_a_slow_one(void **state)
+{
+    (void)state;
+    start_zones("aaaabbbbcccc");
+    sicken(SLOW_DISK, 0x00f);
+    assert_int_equal(run(VERDICT_SCORE_MS), 0x00f);
+    sicken(SLOW_LINK_DOWN, 0x0f0);
+    assert_int_equal(run(1000), 0x0f1);
+    assert_int_equal(run(10000), 0x0f1);
+}
+
+static void test_one_of_two_zones_is_marked_unless_it_is_the_larger(void **state)
+{
+    (void)state;
+    start_zones("aaaabbbb");
+    sicken(SLOW_DISK, 0x0f);
+    expect_only(0x0f, VERDICT_SCORE_MS);
+    start_zones("aaaabbbb");
+    sicken(SLOW_LINK_DOWN, 0x0f);
+    expect_only(0xf0, 1000);
+    start_zones("aaaaabbb");
+    sicken(SLOW_DISK, 0xe0);
+    expect_only(0xe0, VERDICT_SCORE_MS);
+    start_zones("aaaaaaab"); /* a new node is idle */
+    sicken(SLOW_DISK, 0x7f);
+    expect_only(0, 0);
+}
+
+static void test_busy_tablet_among_zones_is_not_marked(void **state)
+{
+    static const char *const layouts[] = {"abcabcabc", "abcaaaab", "aabbaabb", "bbaaaaab"};
+
+    (void)state;
+    for (size_t l = 0; l < sizeof layouts / sizeof *layouts; l++) {
+        start_zones(layouts[l]);
+        sicken(SLOW_DISK, 7);
+        expect_only(0, 0);
+    }
+}
+
+/* The leader is in zone a. */
+static void expect_no_verdict_on_distance(const char *layout)
+{
+    start_zones(layout);
+    for (uint32_t i = 0; i < count; i++) {
+        nodes[i].round_trip_us = layout[i] == 'a' ? 200 : 50 * MS;
+        report_links(SLOW_LINK, 1u << i, ~zone(layout, layout[i]));
+    }
+    expect_only(0, 0);
+}
+
+static void test_zones_that_are_all_slow_are_not_marked(void **state)
+{
+    (void)state;
+    expect_no_verdict_on_distance("aaaabbbb");
+    EACH_LAYOUT(layout)
+    {
+        if (zone(*layout, 'a') != 0x7fe) /* two distant nodes among ten look like two slow ones */
+            expect_no_verdict_on_distance(*layout);
+        for (enum slow_cause cause = SLOW_DISK_STALLED; cause < SLOW_WRITES; cause++) {
+            start_zones(*layout);
+            for (char letter = 'a'; letter <= 'e'; letter++)
+                sicken(cause, zone(*layout, letter));
+            expect_only(0, 0);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -247,6 +534,19 @@ int main(void)
         cmocka_unit_test(test_pauses_count_only_if_one_node_has_them),
         cmocka_unit_test(test_second_silence_makes_a_verdict),
         cmocka_unit_test(test_late_writes_need_half_of_the_writers),
+        cmocka_unit_test(test_zone_is_marked_as_soon_as_one_node),
+        cmocka_unit_test(test_zone_of_33_is_marked_at_once),
+        cmocka_unit_test(test_three_slow_disks_of_a_zone_are_marked),
+        cmocka_unit_test(test_any_one_or_two_nodes_are_marked_among_zones),
+        cmocka_unit_test(test_one_of_two_zones_with_bad_links_is_marked),
+        cmocka_unit_test(test_zone_of_the_leader_is_kept),
+        cmocka_unit_test(test_node_that_is_cut_from_a_zone_is_marked),
+        cmocka_unit_test(test_lossy_zone_is_marked),
+        cmocka_unit_test(test_second_silence_of_a_zone_makes_verdicts),
+        cmocka_unit_test(test_cut_zone_takes_the_place_of_a_slow_one),
+        cmocka_unit_test(test_one_of_two_zones_is_marked_unless_it_is_the_larger),
+        cmocka_unit_test(test_busy_tablet_among_zones_is_not_marked),
+        cmocka_unit_test(test_zones_that_are_all_slow_are_not_marked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
