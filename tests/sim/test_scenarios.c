@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What clients see of one sick node, in simulated time, against the healthy period of the same run.
+/* What clients see of one sick node or failure domain, in simulated time, against the healthy period of the same run.
  *
  * Without SEEDS, only the scenarios marked `always` run. SEEDS=3 runs all with three seeds, and
  * CMOCKA_TEST_FILTER='hung_disk*' selects some. */
@@ -30,7 +30,14 @@ enum {
     OTHER = 3
 };
 
-enum victim { PARTICIPANT, LEADER, FOLLOWER };
+enum victim {
+    PARTICIPANT,
+    LEADER,
+    FOLLOWER,
+    DOMAIN_PARTICIPANTS, /* those of a follower's domain */
+    FOLLOWER_DOMAIN,     /* with the follower */
+    LEADER_DOMAIN
+};
 
 struct scenario_run;
 
@@ -42,6 +49,8 @@ struct scenario {
     struct sim_fault second;         /* of another participant */
     unsigned first_ms;               /* the longest delay within ADAPT_S; 0 for 5 s */
     unsigned round_trip_ms, sync_ms; /* of all nodes; 0 for 1 */
+    struct sim_layout layout;        /* if zeroed, both three and five participants on one host */
+    unsigned distance_ms;            /* added to round trips between domains; 0 for 1 */
     bool hands_over;
     bool always;
 };
@@ -194,6 +203,13 @@ static struct period expect_recovery(struct scenario_run *run, unsigned seconds)
 
 /* ---- scripts ---- */
 
+static uint64_t first_us(const struct scenario *scenario)
+{
+    return scenario->first_ms != 0 ? scenario->first_ms * MS
+           : scenario->hands_over  ? 10 * S
+                                   : 5 * S;
+}
+
 static void one_sick_node(struct scenario_run *run)
 {
     const struct scenario *scenario = run->scenario;
@@ -223,15 +239,57 @@ static void one_sick_node(struct scenario_run *run)
                "coordinators %#x were named", run->named_coordinators);
     watch(run, DRAIN_S * S);
     expect_unnoticed(run, healthy, first, adapted);
-    expect_within(run, first,
-                  scenario->first_ms != 0 ? scenario->first_ms * MS
-                  : scenario->hands_over  ? 10 * S
-                                          : 5 * S,
-                  "at first");
+    expect_within(run, first, first_us(scenario), "at first");
     const bool involves_leader =
         scenario->victim == LEADER || scenario->fault.kind == SIM_CUT_FROM_LEADER;
     EXPECT(run, run->net->result->leaders - leaders <= involves_leader, "there were %lu elections",
            run->net->result->leaders - leaders);
+    expect_success(run, expect_recovery(run, RECOVER_S_MAX), "after the fault");
+}
+
+static unsigned participants_of(const struct scenario_run *run, int domain)
+{
+    unsigned members = 0;
+    for (unsigned i = 0; i < run->net->layout.participants; i++)
+        if (sim_net_domain(run->net, sim_node(i)) == domain)
+            members |= 1u << run->net->participants[i].node;
+    return members;
+}
+
+/* The bounds for clients are those of one_sick_node(). */
+static void one_sick_domain(struct scenario_run *run)
+{
+    const struct scenario *scenario = run->scenario;
+    const struct period healthy = expect_calm(run, MIXED, HEALTHY_S * S);
+    watch(run, S);
+    const int leader = leader_node(run), home = sim_net_domain(run->net, leader);
+    const int domain = scenario->victim == LEADER_DOMAIN ? home : (home + 1) % SIM_DOMAINS;
+    const int third = (home + 2) % SIM_DOMAINS;
+    const bool cuts_two = scenario->fault.kind == SIM_CUT_FROM_DOMAIN;
+    const uint64_t leaders = run->net->result->leaders;
+    const uint64_t span_us = (ADAPT_S + ADAPTED_S + DRAIN_S) * S;
+
+    if (cuts_two)
+        sim_fault_cut_domains(run->net, domain, third, span_us);
+    else
+        sim_fault_begin_domain(run->net, domain,
+                               scenario->victim == DOMAIN_PARTICIPANTS ? SIM_PARTICIPANTS_ONLY
+                                                                       : SIM_WITH_COORDINATORS,
+                               scenario->fault, span_us);
+    const struct period first = watch(run, ADAPT_S * S);
+    const struct period adapted = watch(run, ADAPTED_S * S);
+    unsigned expected = participants_of(run, domain);
+    if (cuts_two && (run->ever_named & expected) == 0) /* either domain will do */
+        expected = participants_of(run, third);
+    EXPECT(run, run->ever_named == expected && run->always_named == expected,
+           "participants %#x were named, %#x of them throughout; expected %#x", run->ever_named,
+           run->always_named, expected);
+    EXPECT(run, !scenario->hands_over || leader_node(run) != leader, "the sick leader still leads");
+    watch(run, DRAIN_S * S);
+    expect_unnoticed(run, healthy, first, adapted);
+    expect_within(run, first, first_us(scenario), "at first");
+    EXPECT(run, run->net->result->leaders - leaders <= (scenario->victim == LEADER_DOMAIN),
+           "there were %lu elections", run->net->result->leaders - leaders);
     expect_success(run, expect_recovery(run, RECOVER_S_MAX), "after the fault");
 }
 
@@ -301,6 +359,9 @@ static void gets_beside_loads(struct scenario_run *run)
     EXPECT(run, seen.succeeded > 0 && 2 * seen.p50_us <= 3 * before.p50_us, "loads slow gets down");
 }
 
+#define ZONES(participants) .layout = {participants, SIM_ZONES}
+#define HOSTS(participants) .layout = {participants, SIM_HOSTS}
+
 static const struct scenario SCENARIOS[] = {
     {"slow_disk", one_sick_node, .fault = {SIM_SLOW_DISK, 50}},
     {"very_slow_disk", one_sick_node, .fault = {SIM_SLOW_DISK, 500}, .always = true},
@@ -356,6 +417,93 @@ static const struct scenario SCENARIOS[] = {
     {"all_links_become_slow", no_odd_one, .fault = {SIM_SLOW_LINK, 50}},
     {"all_busy", busy, .sync_ms = 20},
 
+    {"zone_slow_disks",
+     one_sick_domain,
+     {SIM_SLOW_DISK, 300},
+     DOMAIN_PARTICIPANTS,
+     ZONES(9),
+     .always = true},
+    {"zone_hung_disks",
+     one_sick_domain,
+     {SIM_HUNG_DISK, 0},
+     DOMAIN_PARTICIPANTS,
+     ZONES(12),
+     .first_ms = 1500},
+    {"zone_slow_links", one_sick_domain, {SIM_SLOW_LINK, 50}, DOMAIN_PARTICIPANTS, ZONES(12)},
+    {"zone_lossy_links", one_sick_domain, {SIM_LOSSY_LINK, 5}, DOMAIN_PARTICIPANTS, ZONES(9)},
+    {"zone_flapping_links",
+     one_sick_domain,
+     {SIM_FLAPPING_LINK, 3000},
+     DOMAIN_PARTICIPANTS,
+     ZONES(9)},
+    {"zone_pauses", one_sick_domain, {SIM_PAUSES, 500}, DOMAIN_PARTICIPANTS, ZONES(9)},
+    {"zone_long_pauses", one_sick_domain, {SIM_PAUSES, 2000}, DOMAIN_PARTICIPANTS, ZONES(9)},
+    {"zone_cut_from_peers",
+     one_sick_domain,
+     {SIM_CUT_FROM_PARTICIPANTS, 0},
+     DOMAIN_PARTICIPANTS,
+     ZONES(9)},
+    {"zone_cut_from_all", one_sick_domain, {SIM_CUT_FROM_ALL, 0}, DOMAIN_PARTICIPANTS, ZONES(9)},
+    {"zone_killed", one_sick_domain, {SIM_KILLED, 0}, DOMAIN_PARTICIPANTS, ZONES(12)},
+    {"zone_host_slow_disks", one_sick_domain, {SIM_SLOW_DISK, 50}, DOMAIN_PARTICIPANTS, HOSTS(9)},
+    {"zone_and_follower_slow_links",
+     one_sick_domain,
+     {SIM_SLOW_LINK, 400},
+     FOLLOWER_DOMAIN,
+     ZONES(9)},
+    {"zone_and_follower_cut_from_all",
+     one_sick_domain,
+     {SIM_CUT_FROM_ALL, 0},
+     FOLLOWER_DOMAIN,
+     ZONES(9)},
+    {"zone_and_follower_power_off",
+     one_sick_domain,
+     {SIM_POWERED_OFF, 0},
+     FOLLOWER_DOMAIN,
+     ZONES(9),
+     .first_ms = 3000},
+    {"zone_and_follower_cut_from_zone",
+     one_sick_domain,
+     {SIM_CUT_FROM_DOMAIN, 0},
+     FOLLOWER_DOMAIN,
+     ZONES(12)},
+    {"zone_and_leader_slow_disks", one_sick_domain, {SIM_SLOW_DISK, 500}, LEADER_DOMAIN, ZONES(9)},
+    {"zone_and_leader_hung_disks", one_sick_domain, {SIM_HUNG_DISK, 0}, LEADER_DOMAIN, ZONES(9)},
+    {"zone_and_leader_slow_links",
+     one_sick_domain,
+     {SIM_SLOW_LINK, 50},
+     LEADER_DOMAIN,
+     ZONES(9),
+     .hands_over = true},
+    {"zone_and_leader_lossy_links",
+     one_sick_domain,
+     {SIM_LOSSY_LINK, 5},
+     LEADER_DOMAIN,
+     ZONES(9),
+     .hands_over = true},
+    {"zone_and_leader_pauses",
+     one_sick_domain,
+     {SIM_PAUSES, 500},
+     LEADER_DOMAIN,
+     ZONES(9),
+     .hands_over = true},
+    {"zone_and_leader_cut_from_all",
+     one_sick_domain,
+     {SIM_CUT_FROM_ALL, 0},
+     LEADER_DOMAIN,
+     ZONES(9),
+     .hands_over = true},
+    {"zone_and_leader_power_off",
+     one_sick_domain,
+     {SIM_POWERED_OFF, 0},
+     LEADER_DOMAIN,
+     ZONES(9),
+     .first_ms = 3000},
+    {"zones_one_slow_disk", one_sick_node, {SIM_SLOW_DISK, 50}, ZONES(9)},
+    {"zones_one_lossy_link", one_sick_node, {SIM_LOSSY_LINK, 5}, ZONES(9)},
+    {"zones_all_disks_become_slow", no_odd_one, {SIM_SLOW_DISK, 200}, ZONES(9)},
+    {"zones_far_apart", no_odd_one, ZONES(10), .distance_ms = 20},
+
     {"away_under_load", away_under_load, {SIM_KILLED, 0}, .round_trip_ms = 2, .sync_ms = 10},
     {"gets_beside_loads", gets_beside_loads, .sync_ms = 20, .always = true},
 };
@@ -366,7 +514,7 @@ enum { SCENARIO_COUNT = sizeof SCENARIOS / sizeof *SCENARIOS };
 struct test {
     char name[64];
     const struct scenario *scenario;
-    unsigned participants;
+    struct sim_layout layout;
 };
 
 static void run_script(struct sim_net *net, const void *data)
@@ -383,12 +531,14 @@ static void test_scenario(void **state)
     const struct sim_seeds seeds = sim_seeds_of(1);
     const struct sim_script script = {.round_trip_us = MAX(test->scenario->round_trip_ms, 1) * MS,
                                       .sync_us = MAX(test->scenario->sync_ms, 1) * MS,
+                                      .domain_round_trip_us =
+                                          MAX(test->scenario->distance_ms, 1) * MS,
                                       .run = run_script,
                                       .data = test->scenario};
     for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
         struct cluster_sim_result result;
         const struct cluster_sim_options options = {
-            .seed = seed, .layout = {.participants = test->participants}, .script = &script};
+            .seed = seed, .layout = test->layout, .script = &script};
         cluster_sim_run(&options, &result);
         if (result.failure[0] != '\0')
             fail_msg("%s, SEEDS=%lu-%lu %s", test->name, seed, seed, result.failure);
@@ -402,9 +552,15 @@ int main(void)
     size_t count = 0;
     for (size_t i = 0; i < 2 * SCENARIO_COUNT; i++) {
         struct test *test = &tests[i];
-        *test = (struct test){.scenario = &SCENARIOS[i / 2], .participants = i % 2 == 0 ? 3 : 5};
-        snprintf(test->name, sizeof test->name, "%s_%u", test->scenario->name, test->participants);
-        if (getenv("SEEDS") != NULL || (test->scenario->always && test->participants == 3))
+        const struct scenario *scenario = &SCENARIOS[i / 2];
+        const bool is_first = i % 2 == 0;
+        *test = (struct test){.scenario = scenario, .layout = scenario->layout};
+        if (scenario->layout.participants == 0)
+            test->layout.participants = is_first ? 3 : 5;
+        else if (!is_first)
+            continue;
+        snprintf(test->name, sizeof test->name, "%s_%u", scenario->name, test->layout.participants);
+        if (getenv("SEEDS") != NULL || (scenario->always && is_first))
             units[count++] = (struct CMUnitTest){
                 .name = test->name, .test_func = test_scenario, .initial_state = test};
     }
