@@ -249,13 +249,26 @@ bool leader_client_reaches_leader(const struct leader_client *c)
     return c->leader >= 0 && is_in_contact(c, c->leader);
 }
 
+static int count_contacts(const struct leader_client *c)
+{
+    int contacts = 0;
+
+    for (int i = 0; i < c->peer_count; i++)
+        contacts += is_in_contact(c, i);
+    return contacts;
+}
+
 void leader_client_suspect_own_links(struct leader_client *c)
 {
-    for (int i = 0; i < c->peer_count; i++)
-        if (is_in_contact(c, i))
-            return;
-    if (c->discovering)
+    if (c->discovering && count_contacts(c) == 0)
         record_witness(c, 0, 0);
+}
+
+/* A coordinator in the domain may still name a leader, and another term would restart the wait. */
+void leader_client_suspect_own_domain(struct leader_client *c)
+{
+    if (c->discovering && 2 * count_contacts(c) <= c->peer_count)
+        record_witness(c, c->witnessed.leader, c->witnessed.term);
 }
 
 static void set_leader(struct leader_client *c, int leader)

@@ -67,6 +67,9 @@ bool leader_client_reaches_leader(const struct leader_client *client);
 /* Call repeatedly while another participant reaches the leader, or none responds. A node that reaches no
  * coordinator could not otherwise tell a fault of its links from an outage of the coordinators. */
 void leader_client_suspect_own_links(struct leader_client *client);
+/* Likewise, while no participant outside this node's failure domain responds. A minority of the coordinators
+ * may then be cut off together with this node. */
+void leader_client_suspect_own_domain(struct leader_client *client);
 
 /* Sends a request to the leader, retrying for up to timeout_ms. Takes ownership of header. attempt_ms
  * bounds each attempt (0: LEADER_ATTEMPT_MS) and must exceed any wait that the request asks for.

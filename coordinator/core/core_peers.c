@@ -247,7 +247,6 @@ static void compare_with_peers(struct coordinator_core *core)
     const struct sync_times syncs = sync_watch_read(&consensus->syncs, now_us);
     const struct participants *participants = &consensus_state(consensus)->participants;
 
-    memcpy(peers->own.zone, core->dispatch.zone, sizeof peers->own.zone);
     peers->own.disk = core->dispatch.disk;
     peers->own.vitals.sync_us =
         syncs.samples > SYNC_WATCH_SAMPLES / 2 ? (uint32_t)MIN(syncs.recent_us, UINT32_MAX) : 0;

@@ -164,21 +164,26 @@ static void end_calls(struct peer_monitor *m, const struct monitored_peer *peer)
         peer_clients_reset(m->clients, peer->verdict.node, "the link to this participant is down");
 }
 
-/* Whether several peers are silent, and they are all of the others or all of those outside this node's domain. */
-static bool is_isolated(const struct peer_monitor *m)
+/* Tells the leader client if several peers are silent, and they are all of the others or all of those outside
+ * this node's domain. */
+static void detect_isolation(const struct peer_monitor *m)
 {
     uint32_t silent = 0, outside = 0, silent_outside = 0;
 
     for (const struct monitored_peer *peer = m->peers; peer < m->peers + m->count; peer++) {
         const bool is_silent = peer->pings.silent_us >= LATENCY_SILENT_US;
+        const bool is_outside = peer->state.domain != 0 && !peer->state.shares_domain;
 
         if (peer->verdict.node == m->self)
             continue;
         silent += is_silent;
-        outside += !peer->state.shares_domain;
-        silent_outside += !peer->state.shares_domain && is_silent;
+        outside += is_outside;
+        silent_outside += is_outside && is_silent;
     }
-    return (silent > 1 && silent == m->count - 1) || (outside > 1 && silent_outside == outside);
+    if (outside > 1 && silent_outside == outside)
+        leader_client_suspect_own_domain(m->leader);
+    else if (silent > 1 && silent == m->count - 1)
+        leader_client_suspect_own_links(m->leader);
 }
 
 static void on_tick(void *data)
@@ -206,8 +211,7 @@ static void on_tick(void *data)
             ((m->ticks + i) % period == 0 || peer->state.is_slow || peer->state.is_unresponsive))
             ping(m, peer, now_us);
     }
-    if (is_isolated(m))
-        leader_client_suspect_own_links(m->leader);
+    detect_isolation(m);
 }
 
 int peer_monitor_start(struct peer_monitor *m, struct loop *loop, struct clock *clock,

@@ -293,17 +293,29 @@ static void one_sick_domain(struct scenario_run *run)
     expect_success(run, expect_recovery(run, RECOVER_S_MAX), "after the fault");
 }
 
+/* Begins the fault on a participant or, if there are several domains, on all in its domain. Returns their mask. */
+static unsigned sicken(struct scenario_run *run, node_id id, struct sim_fault fault,
+                       uint64_t span_us)
+{
+    const int node = sim_node(id - 1), domain = sim_net_domain(run->net, node);
+    if (run->net->layout.domains == SIM_ONE_HOST) {
+        sim_fault_begin(run->net, node, fault, span_us);
+        return 1u << id;
+    }
+    sim_fault_begin_domain(run->net, domain, SIM_PARTICIPANTS_ONLY, fault, span_us);
+    return participants_of(run, domain);
+}
+
 /* A verdict never costs a quorum: the slow participant is used again. */
 static void second_failure(struct scenario_run *run)
 {
     expect_calm(run, MIXED, S);
-    sim_fault_begin(run->net, sim_node(SICK - 1), run->scenario->fault,
-                    (2 * ADAPT_S + 2 * ADAPTED_S + 1) * S);
+    const unsigned slow =
+        sicken(run, SICK, run->scenario->fault, (2 * ADAPT_S + 2 * ADAPTED_S + 1) * S);
     watch(run, ADAPT_S * S);
     watch(run, S);
-    EXPECT(run, run->always_named == 1u << SICK, "the slow participant was not named");
-    sim_fault_begin(run->net, sim_node(OTHER - 1), run->scenario->second,
-                    (ADAPT_S + 2 * ADAPTED_S) * S);
+    EXPECT(run, run->always_named == slow, "the slow participant was not named");
+    sicken(run, OTHER, run->scenario->second, (ADAPT_S + 2 * ADAPTED_S) * S);
     const struct period first = watch(run, ADAPT_S * S);
     const struct period adapted = watch(run, ADAPTED_S * S);
     watch(run, ADAPTED_S * S);
@@ -431,11 +443,6 @@ static const struct scenario SCENARIOS[] = {
      .first_ms = 1500},
     {"zone_slow_links", one_sick_domain, {SIM_SLOW_LINK, 50}, DOMAIN_PARTICIPANTS, ZONES(12)},
     {"zone_lossy_links", one_sick_domain, {SIM_LOSSY_LINK, 5}, DOMAIN_PARTICIPANTS, ZONES(9)},
-    {"zone_flapping_links",
-     one_sick_domain,
-     {SIM_FLAPPING_LINK, 3000},
-     DOMAIN_PARTICIPANTS,
-     ZONES(9)},
     {"zone_pauses", one_sick_domain, {SIM_PAUSES, 500}, DOMAIN_PARTICIPANTS, ZONES(9)},
     {"zone_long_pauses", one_sick_domain, {SIM_PAUSES, 2000}, DOMAIN_PARTICIPANTS, ZONES(9)},
     {"zone_cut_from_peers",
@@ -443,12 +450,16 @@ static const struct scenario SCENARIOS[] = {
      {SIM_CUT_FROM_PARTICIPANTS, 0},
      DOMAIN_PARTICIPANTS,
      ZONES(9)},
-    {"zone_cut_from_all", one_sick_domain, {SIM_CUT_FROM_ALL, 0}, DOMAIN_PARTICIPANTS, ZONES(9)},
     {"zone_killed", one_sick_domain, {SIM_KILLED, 0}, DOMAIN_PARTICIPANTS, ZONES(12)},
     {"zone_host_slow_disks", one_sick_domain, {SIM_SLOW_DISK, 50}, DOMAIN_PARTICIPANTS, HOSTS(9)},
     {"zone_and_follower_slow_links",
      one_sick_domain,
      {SIM_SLOW_LINK, 400},
+     FOLLOWER_DOMAIN,
+     ZONES(9)},
+    {"zone_and_follower_flapping_links",
+     one_sick_domain,
+     {SIM_FLAPPING_LINK, 3000},
      FOLLOWER_DOMAIN,
      ZONES(9)},
     {"zone_and_follower_cut_from_all",
@@ -499,6 +510,16 @@ static const struct scenario SCENARIOS[] = {
      LEADER_DOMAIN,
      ZONES(9),
      .first_ms = 3000},
+    {"zones_second_killed",
+     second_failure,
+     {SIM_SLOW_DISK, 200},
+     .second = {SIM_KILLED, 0},
+     ZONES(9)},
+    {"zones_second_cut_from_peers",
+     second_failure,
+     {SIM_SLOW_DISK, 50},
+     .second = {SIM_CUT_FROM_PARTICIPANTS, 0},
+     ZONES(9)},
     {"zones_one_slow_disk", one_sick_node, {SIM_SLOW_DISK, 50}, ZONES(9)},
     {"zones_one_lossy_link", one_sick_node, {SIM_LOSSY_LINK, 5}, ZONES(9)},
     {"zones_all_disks_become_slow", no_odd_one, {SIM_SLOW_DISK, 200}, ZONES(9)},

@@ -9,6 +9,7 @@
  * transaction or job, {participant} for the participant ("ID" if there are several), and {replicas} for the
  * highest possible replication_num. {buckets} gives the flags of a rebucketing, and {txn} the flag
  * that selects the first transaction, or all if that has no id.
+ * {shared_zone} is the zone of several participants, and may only follow {?shared_zone}.
  * Each user of this list defines PROBLEM and includes the file, which therefore
  * has no guard.
  *
@@ -105,15 +106,15 @@ PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
     "runbook.md#participant-down")
 PROBLEM(disk_stalled, WARNING, 0, "TidegateDiskStalled",
     "Syncs of these nodes hang. Requests avoid them wherever the other nodes have a quorum.",
-    "Check their disks and kernel logs. They are used again when their disks respond.",
+    "{?shared_zone}The participants are all in zone \"{shared_zone}\", so begin with what they share. {?}Check their disks and kernel logs. They are used again when their disks respond.",
     "runbook.md#slow-node")
 PROBLEM(link_down, WARNING, 0, "TidegateLinkDown",
     "These nodes run, but have no connection to some other node. Requests avoid them wherever the other nodes have a quorum.",
-    "Check the firewalls and routes between the nodes; the fault may be at either end of the link.",
+    "{?shared_zone}The participants are all in zone \"{shared_zone}\", so begin with what they share. {?}Check the firewalls and routes between the nodes; the fault may be at either end of the link.",
     "runbook.md#slow-node")
 PROBLEM(node_slow, WARNING, 0, "TidegateNodeSlow",
     "These nodes are much slower than the others, lose packets or keep pausing. Requests avoid them wherever the other nodes have a quorum.",
-    "Check their disks, network and CPU. They are used again when they recover. For the details: `tidegate node list` or `tidegate coordinator list`",
+    "{?shared_zone}The participants are all in zone \"{shared_zone}\", so begin with what they share. {?}Check their disks, network and CPU. They are used again when they recover. For the details: `tidegate node list` or `tidegate coordinator list`",
     "runbook.md#slow-node")
 PROBLEM(disk_full, WARNING, 0, "TidegateDiskFilling",
     "These nodes have less than disk_reserve_bytes free. A participant then stores no loads, and a coordinator does not lead.",

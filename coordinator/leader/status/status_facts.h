@@ -11,10 +11,11 @@
 struct node_facts {
     uint64_t id;
     char http[ADDRESS_BYTES];
-    bool is_reached;   /* by some node, so it runs even if it is not online */
-    uint64_t silent_s; /* since this coordinator last heard from it */
-    bool is_online;    /* if not, the rest is unknown */
-    bool is_full;      /* below its disk reserve */
+    char zone[NAME_BYTES]; /* of a participant; "" if it has none */
+    bool is_reached;       /* by some node, so it runs even if it is not online */
+    uint64_t silent_s;     /* since this coordinator last heard from it */
+    bool is_online;        /* if not, the rest is unknown */
+    bool is_full;          /* below its disk reserve */
     uint64_t disk_free_bytes;
     uint32_t alarms; /* enum alarm */
     enum slow_cause slow;

@@ -383,6 +383,23 @@ static unsigned count_participants_in(const struct problem *problem, const struc
     return count;
 }
 
+/* The zone of the problem's participants, if they are several and all in one zone, or else NULL. */
+static const char *shared_zone(const struct status_facts *facts, const struct problem *problem)
+{
+    const char *zone = NULL;
+    unsigned count = 0;
+
+    for (uint32_t i = 0; i < facts->participant_count; i++) {
+        if (!node_set_has(&problem->participants, i))
+            continue;
+        if (zone != NULL && strcmp(zone, facts->participants[i].zone) != 0)
+            return NULL;
+        zone = facts->participants[i].zone;
+        count++;
+    }
+    return count > 1 && zone[0] != '\0' ? zone : NULL;
+}
+
 static unsigned count_voters(const struct status_facts *facts)
 {
     unsigned voters = 0;
@@ -406,6 +423,8 @@ static bool has_condition(const struct report *report, enum problem_kind kind,
 
     if (strcmp(condition, "awaited") == 0)
         return facts->awaited[0] != '\0';
+    if (strcmp(condition, "shared_zone") == 0)
+        return shared_zone(facts, problem) != NULL;
     if (strcmp(condition, "gone") == 0)
         return are_gone;
     if (strcmp(condition, "gone_without_majority") == 0)
@@ -447,6 +466,8 @@ static void append_action(const struct report *report, enum problem_kind kind, s
             buf_printf(out, "%u", MIN(report->facts->participant_count, (unsigned)REPLICATION_MAX));
         else if (strcmp(name, "buckets") == 0)
             buf_printf(out, "--partition %s --buckets %u", object->partition, object->buckets);
+        else if (strcmp(name, "shared_zone") == 0)
+            buf_append_str(out, shared_zone(report->facts, problem));
         else if (strcmp(name, "table") == 0)
             buf_append_str(out, object->table);
         else if (strcmp(name, "txn") == 0)

@@ -154,6 +154,7 @@ static bool collect_participants(struct status_source *source, const struct part
         struct node_facts *old = &facts->participants[i];
 
         memcpy(node.http, info->http, sizeof node.http);
+        memcpy(node.zone, info->zone, sizeof node.zone);
         /* A ping does not tell a lost node from a new one that has its address. */
         bool shares_address = false;
         for (uint32_t j = 0; !node.is_online && j < sets->participants->count; j++)

@@ -246,6 +246,22 @@ static void test_advice_fits_the_condition(void **state)
     assert_int_equal(occurrences("tart ") + occurrences("room") + occurrences("{?"), 0);
 }
 
+static void test_zone_of_slow_participants_is_named(void **state)
+{
+    (void)state;
+    for (uint32_t slow = 1; slow <= 3; slow++) {
+        reset();
+        for (uint32_t i = 0; i < slow; i++) {
+            f.participants[i].slow = SLOW_DISK;
+            f.participants[i].zone[0] = i < 2 ? 'a' : 'b';
+        }
+        expect_as("root", FINE " node_slow");
+        assert_int_equal(occurrences("in zone"), slow == 2);
+        assert_int_equal(occurrences("all in zone \\\"a\\\""), slow == 2);
+        assert_int_equal(occurrences("Check their disks"), 1);
+    }
+}
+
 static void test_drop_is_advised_only_if_all_are_replaceable(void **state)
 {
     (void)state;
@@ -351,6 +367,7 @@ int main(void)
         cmocka_unit_test(test_any_participant_can_be_named),
         cmocka_unit_test(test_every_problem_is_reported),
         cmocka_unit_test(test_advice_fits_the_condition),
+        cmocka_unit_test(test_zone_of_slow_participants_is_named),
         cmocka_unit_test(test_drop_is_advised_only_if_all_are_replaceable),
         cmocka_unit_test(test_recovery_is_advised_only_without_a_majority),
         cmocka_unit_test(test_only_advice_for_lost_nodes_deletes_data),
