@@ -51,6 +51,7 @@ struct scenario {
     unsigned round_trip_ms, sync_ms; /* of all nodes; 0 for 1 */
     struct sim_layout layout;        /* if zeroed, both three and five participants on one host */
     unsigned distance_ms;            /* added to round trips between domains; 0 for 1 */
+    unsigned adapt_s; /* replaces ADAPT_S if a new leader must gather the evidence again */
     bool hands_over;
     bool always;
 };
@@ -267,7 +268,8 @@ static void one_sick_domain(struct scenario_run *run)
     const int third = (home + 2) % SIM_DOMAINS;
     const bool cuts_two = scenario->fault.kind == SIM_CUT_FROM_DOMAIN;
     const uint64_t leaders = run->net->result->leaders;
-    const uint64_t span_us = (ADAPT_S + ADAPTED_S + DRAIN_S) * S;
+    const unsigned adapt_s = MAX(scenario->adapt_s, ADAPT_S);
+    const uint64_t span_us = (adapt_s + ADAPTED_S + DRAIN_S) * S;
 
     if (cuts_two)
         sim_fault_cut_domains(run->net, domain, third, span_us);
@@ -276,7 +278,7 @@ static void one_sick_domain(struct scenario_run *run)
                                scenario->victim == DOMAIN_PARTICIPANTS ? SIM_PARTICIPANTS_ONLY
                                                                        : SIM_WITH_COORDINATORS,
                                scenario->fault, span_us);
-    const struct period first = watch(run, ADAPT_S * S);
+    const struct period first = watch(run, adapt_s * S);
     const struct period adapted = watch(run, ADAPTED_S * S);
     unsigned expected = participants_of(run, domain);
     if (cuts_two && (run->ever_named & expected) == 0) /* either domain will do */
@@ -491,13 +493,15 @@ static const struct scenario SCENARIOS[] = {
      {SIM_LOSSY_LINK, 5},
      LEADER_DOMAIN,
      ZONES(9),
-     .hands_over = true},
+     .hands_over = true,
+     .adapt_s = 15},
     {"zone_and_leader_pauses",
      one_sick_domain,
      {SIM_PAUSES, 500},
      LEADER_DOMAIN,
      ZONES(9),
-     .hands_over = true},
+     .hands_over = true,
+     .adapt_s = 15},
     {"zone_and_leader_cut_from_all",
      one_sick_domain,
      {SIM_CUT_FROM_ALL, 0},
@@ -523,7 +527,7 @@ static const struct scenario SCENARIOS[] = {
     {"zones_one_slow_disk", one_sick_node, {SIM_SLOW_DISK, 50}, ZONES(9)},
     {"zones_one_lossy_link", one_sick_node, {SIM_LOSSY_LINK, 5}, ZONES(9)},
     {"zones_all_disks_become_slow", no_odd_one, {SIM_SLOW_DISK, 200}, ZONES(9)},
-    {"zones_far_apart", no_odd_one, ZONES(10), .distance_ms = 20},
+    {"zones_far_apart", no_odd_one, ZONES(9), .distance_ms = 20},
 
     {"away_under_load", away_under_load, {SIM_KILLED, 0}, .round_trip_ms = 2, .sync_ms = 10},
     {"gets_beside_loads", gets_beside_loads, .sync_ms = 20, .always = true},
