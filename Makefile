@@ -34,6 +34,7 @@ NIGHTLY_STAGES = slow privileged models browser flink failpoints clang fuzz asan
 SUITES = engines clients lake sources mirror upgrade bare package dist wheel containers
 PREFIX ?= /usr/local
 MINUTES ?= 2
+ZONES ?= half
 KILLS ?= 200
 CUTS ?= 20
 POINTS ?= 30
@@ -241,7 +242,7 @@ simulate: setup-test all
 	build/bin/tests/test_sim_seeds
 
 chaos: rigs
-	$(PYTHON) tests/chaos/chaos.py --features --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
+	$(PYTHON) tests/chaos/chaos.py --features --zones $(ZONES) --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 failover: setup-test all
 	$(PYTHON) tests/chaos/failover.py --kills $(KILLS) $(ARGS)

@@ -3,10 +3,12 @@
 """Runs a real cluster under load and random faults, then checks what its clients observed.
 
   tests/chaos/chaos.py --minutes 10 --seed 1
+  tests/chaos/chaos.py --minutes 15 --zones all
   tests/chaos/chaos.py --check history-1000.jsonl
 
 The set-up is that of docs/operate/deployment.md: TLS, an ordinary user, and packaging/nginx.conf for
-every other writer. Some writers behave like Doris's connectors for Kafka and Flink.
+every other writer. Some writers behave like Doris's connectors for Kafka and Flink. With --zones, each
+of three zones has one coordinator and two participants, and faults can hit a whole zone.
 
 Each round creates tables, runs clients with up to three kinds of fault, heals the cluster, waits for
 repair while the clients continue, reads everything back and checks the history. Half of the tables
@@ -20,6 +22,7 @@ import argparse
 import contextlib
 import os
 import random
+import re
 import sys
 import threading
 import time
@@ -38,9 +41,9 @@ from features import partitioned
 from final import Final
 from history import History
 from ledger import purge, statement
-from nodes import Cluster
+from nodes import ZONES, Cluster
 from readers import FeedConsumer, Maintainer, Scanner, Watcher
-from schedule import KINDS, ExitMonitor, plan_rounds
+from schedule import KINDS, ExitMonitor, plan_clusters, plan_rounds
 from writers import DB, DDL, LOGIN, PASSWORD, USER, Checkpointer, Writer
 
 # Statistics for which the total is the maximum over all rounds, not the sum.
@@ -59,6 +62,10 @@ WARM_S = 2
 PARTITIONS = {"dup": ("i", 1000, 4000), "unique": ("g", 1, 2)}
 FEATURE = "feature "  # prefix of the statistics of --features
 RECOVERY_S = 30  # throughput must recover within this time
+REPLACE_DEAD_S = 10  # replace_dead_after_s in a cluster with zones
+ZONE_FAULT = re.compile(r"nemesis (\w+) zones?")  # the statistics of the faults of whole zones
+
+crashed_threads = []
 
 
 class Round:
@@ -156,7 +163,9 @@ class Round:
         ended, calm = threading.Event(), threading.Event()
         guard = ExitMonitor(self.cluster, self.history, ended)
         nemeses = [
-            KINDS[kind](self.cluster, self.history, calm, seed.random(), options.every)
+            KINDS[kind](
+                self.cluster, self.history, calm, seed.random(), options.every, options.slow
+            )
             for kind in self.kinds
         ]
         for thread in clients + [guard]:
@@ -169,7 +178,7 @@ class Round:
         time.sleep(options.seconds)
         calm.set()
         for thread in nemeses:
-            thread.join(120)
+            thread.join(120 * options.slow)
         self.wait_recovery(rate)
         calm_until = time.monotonic() + options.calm
         Final(self).repaired()  # in production, the writers do not stop for repair
@@ -313,6 +322,14 @@ def report(total, seed, bad):
     print("  " + format_counts(total, everything=True))
     if used := {k.removeprefix(FEATURE): n for k, n in total.items() if k.startswith(FEATURE)}:
         print("  features: " + format_counts(used, everything=True))
+    zone_faults = {fault[1]: n for k, n in total.items() if (fault := ZONE_FAULT.fullmatch(k))}
+    print(
+        f"  rounds: {total.get('rounds', 0)}, with zones: {total.get('rounds with zones', 0)}, "
+        f"rolling restarts by node: {total.get('rolling restarts by node', 0)}, "
+        f"by zone: {total.get('rolling restarts by zone', 0)}"
+    )
+    if zone_faults:
+        print(f"  {sum(zone_faults.values())} faults of whole zones: {format_counts(zone_faults)}")
     if waits:
         half, most = checks.percentile(waits, 0.5), checks.percentile(waits, 0.99)
         print(
@@ -339,7 +356,7 @@ def report(total, seed, bad):
 
 def arguments():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--minutes", type=float, help="start new rounds for this long")
+    parser.add_argument("--minutes", type=float, default=2, help="start new rounds for this long")
     parser.add_argument("--rounds", type=int, default=0)
     parser.add_argument(
         "--seconds", type=float, default=45, help="duration of the faults in each round"
@@ -356,7 +373,13 @@ def arguments():
     parser.add_argument("--connectors", type=int, default=2, help="Kafka tasks, and Flink jobs")
     parser.add_argument("--scanners", type=int, default=3)
     parser.add_argument("--coordinators", type=int, default=3)
-    parser.add_argument("--participants", type=int, default=3)
+    parser.add_argument("--participants", type=int, help="by default 3, or 6 with zones")
+    parser.add_argument(
+        "--zones",
+        choices=("none", "half", "all"),
+        default="none",
+        help="the rounds that run in three zones; half means at least half",
+    )
     parser.add_argument(
         "--pause", type=float, default=0.1, help="longest pause between loads, in seconds"
     )
@@ -385,7 +408,7 @@ def kinds_for(options, cluster):
     kinds = [kind for kind in kinds if kind]
     unavailable = [kind for kind in kinds if not KINDS[kind].possible(cluster)]
     if unavailable and options.kinds:
-        sys.exit(f"unavailable with --no-net: {', '.join(unavailable)}")
+        sys.exit(f"unavailable with --no-net, or without --zones all: {', '.join(unavailable)}")
     if unavailable:
         print(f"skipping unavailable fault kinds: {', '.join(unavailable)}", flush=True)
     return [kind for kind in kinds if kind not in unavailable]
@@ -400,6 +423,7 @@ def execute(options, cluster, number, kinds):
     idle_violations = [] if tide.is_sanitized() else check_idle(cluster)
     violations, counts = round_.close()
     violations += idle_violations
+    counts.update({"rounds": 1, "rounds with zones": int(bool(cluster.zones))})
     for violation in violations:
         print("VIOLATION", violation[:3000], flush=True)
     print(
@@ -412,13 +436,43 @@ def execute(options, cluster, number, kinds):
     return violations, counts
 
 
+def record_crash(args):
+    crashed_threads.append(args.thread)
+    threading.__excepthook__(args)
+
+
+def run_cluster(options, network, zones, numbers, total):
+    """Runs the rounds with these numbers on a new cluster, and adds their statistics to `total`.
+    Returns the number of violations."""
+    bad = 0
+    zone_options = [f"coordinator:replace_dead_after_s={REPLACE_DEAD_S}"] if zones else []
+    with Cluster(
+        network,
+        options.seed,
+        zone_options + options.option,
+        options.coordinators,
+        options.participants or (2 * len(zones) if zones else 3),
+        not options.no_tls,
+        options.sync_ms,
+        None if options.no_tls else options.nginx_config,
+        zones,
+    ) as cluster:
+        kinds = kinds_for(options, cluster)
+        always = kinds if options.always == "all" else options.always.split(",")
+        plan = plan_rounds(1000, options.seed, kinds, always, bool(zones))
+        for number in numbers:
+            violations, counts = execute(options, cluster, number, plan[number])
+            bad += len(violations)
+            add(total, counts)
+        bad += stop_all(cluster)
+        clones = sum(node.log().count("snapshot_installed") for node in cluster.nodes())
+        add(total, {"snapshot clones": clones})
+        if bad or crashed_threads or options.keep:
+            cluster.keep()
+    return bad
+
+
 def main():
-    crashed_threads = []
-
-    def record_crash(args):
-        crashed_threads.append(args.thread)
-        threading.__excepthook__(args)
-
     options = arguments()
     if options.check:
         return checks.check_files(options.check)
@@ -429,34 +483,12 @@ def main():
             sys.exit(f"could not create network namespaces: {reason}; run as root or use --no-net")
         net.enter()
     threading.excepthook = record_crash
-    begin = time.monotonic()
     total = {}
-    bad = number = 0
+    bad = 0
     network = None if options.no_net else net.ShapedNet(options.link_ms)
-    with Cluster(
-        network,
-        options.seed,
-        options.option,
-        options.coordinators,
-        options.participants,
-        not options.no_tls,
-        options.sync_ms,
-        None if options.no_tls else options.nginx_config,
-    ) as cluster:
-        kinds = kinds_for(options, cluster)
-        always = kinds if options.always == "all" else options.always.split(",")
-        plan = plan_rounds(1000, options.seed, kinds, always)
-        while number < options.rounds or (
-            not options.rounds and time.monotonic() - begin < 60 * (options.minutes or 2)
-        ):
-            violations, counts = execute(options, cluster, number, plan[number])
-            number += 1
-            bad += len(violations)
-            add(total, counts)
-        bad += stop_all(cluster) + len(crashed_threads)
-        total["snapshot clones"] = sum(n.log().count("snapshot_installed") for n in cluster.nodes())
-        if bad or options.keep:
-            cluster.keep()
+    for has_zones, numbers in plan_clusters(options.zones, options.rounds, 60 * options.minutes):
+        bad += run_cluster(options, network, ZONES if has_zones else (), numbers, total)
+    bad += len(crashed_threads)
     report(total, options.seed, bad)
     return 1 if bad else 0
 

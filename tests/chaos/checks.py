@@ -40,7 +40,16 @@ def recorded_violations(recording):
     for event in recording.of("repaired"):
         if event["lagging"]:
             violations.append(f"replicas still lag after {event['s']} s: {event['lagging']}")
-    return violations
+    return violations + restart_finished(recording)
+
+
+def restart_finished(recording):
+    """A round that plans rolling restarts must finish at least one."""
+    is_planned = any("restart" in event["kinds"] for event in recording.of("round"))
+    restarts = [event for event in recording.of("nemesis") if event["kind"] == "rolling restart"]
+    if is_planned and not any(event.get("finished") for event in restarts):
+        return ["the round finished no rolling restart"]
+    return []
 
 
 def labelled(recording, table, prefixes):

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Disk faults: full disks, slow disks and failed syncs."""
 
+import sickness
 from nemesis import Nemesis
 
 SYNC_ERROR_S = 30  # a process must exit within this time of a failed sync
@@ -74,17 +75,18 @@ class Sync(Nemesis):
 
 
 class SlowDisk(Nemesis):
-    """Throttles a node's writes."""
+    """Throttles the writes of a node, or of each node in a zone."""
 
     ACTIONS = {"slow leader": 3, "slow coordinator": 2, "slow participant": 4}
+    ZONE_ACTIONS = {"slow zone": 1}
     PAUSE = 1.5
     RATES = [1 << 10, 16 << 10, 256 << 10]
 
     def slow(self, victims):
-        node = victims[0]
-        self.history.count("slow disks")
-        before = node.faults.writes_slowed()
-        node.faults.slow_writes(self.random.choice(self.RATES))
-        self.hold([1, 2, 4, 8])
-        node.faults.slow_writes(0)
-        self.history.count("writes slowed", node.faults.writes_slowed() - before)
+        self.history.count("slow disks", len(victims))
+        writes_slowed = lambda: sum(node.faults.writes_slowed() for node in victims)
+        before = writes_slowed()
+        rate = self.random.choice(self.RATES)
+        with sickness.together(sickness.slow_writes(node, rate) for node in victims):
+            self.hold([1, 2, 4, 8])
+        self.history.count("writes slowed", writes_slowed() - before)

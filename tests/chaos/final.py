@@ -5,6 +5,7 @@ import functools
 import json
 import random
 import time
+from collections import Counter
 
 import leaks
 import tide
@@ -42,6 +43,8 @@ class Final:
         if not self.settle() or not self.accepts_loads():
             self.violation("the cluster did not recover; skipping the final reads")
             return
+        if self.cluster.zones:
+            self.spread()
         self.repaired()
         self.finals()
         self.records()
@@ -148,6 +151,25 @@ class Final:
         counts = self.history.counts
         counts["repaired after s"] = max(took, counts.get("repaired after s", 0))
         self.fact("repaired", s=took, lagging=lagging)
+
+    def spread(self):
+        """Waits until the catalog has equally many replicas in all zones. stores() then checks
+        where each tablet is stored."""
+        replicas = Counter()
+
+        def is_even():
+            members, _ = self.cluster.listing("nodes")
+            replicas.clear()
+            for member in (members or {}).values():
+                replicas[member["zone"]] += member["tablets"]
+            return replicas.keys() == set(self.cluster.zones) and len(set(replicas.values())) == 1
+
+        try:
+            tide.wait_until(
+                "all zones have equally many replicas", is_even, REPAIR_S * self.slow, 0.25
+            )
+        except tide.Timeout as error:
+            self.violation(f"{error}: {dict(replicas)}")
 
     def finals(self):
         for label in dict.fromkeys(op.label for op in self.history.ops):
@@ -321,7 +343,11 @@ class Final:
         seconds = COLLECT_S * self.slow + (ABANDONED_SQL_S if self.run.features else 0)
         while True:
             facts = [
-                {"node": node.name, "val": leaks.inspect(node.data, self.tablets_of(node.http))}
+                {
+                    "node": node.name,
+                    "zone": node.zone,
+                    "val": leaks.inspect(node.data, self.tablets_of(node.http)),
+                }
                 for node in self.cluster.participants
             ]
             if not leaks.check_stores(facts) or time.monotonic() - begin > seconds:

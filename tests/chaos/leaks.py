@@ -4,7 +4,7 @@
 import os
 import struct
 import subprocess
-from collections import Counter
+from collections import Counter, defaultdict
 
 FILES = {
     "lock",
@@ -131,11 +131,31 @@ def check_shared(node, val):
     return violations
 
 
-def check_stores(facts):
-    """Versions, rowsets and blocks must reference each other, and every participant must have
-    the same versions. Runs and packs differ, but each needs a manifest or a checkpoint."""
+def check_copies(facts):
+    """Each zone, or each participant if there are no zones, must have exactly one replica of every
+    tablet, with the same version and digest as the others."""
+    replicas = defaultdict(list)  # (tablet, version, digest), by zone or participant
+    for fact in facts:
+        owner = f"zone {fact['zone']}" if fact.get("zone") else fact["node"]
+        replicas[owner] += [(tablet, *chain) for tablet, chain in fact["val"]["tablets"].items()]
     violations = []
     first = None
+    for owner, held in replicas.items():
+        counts = Counter(tablet for tablet, _, _ in held)
+        if repeated := sorted(tablet for tablet, count in counts.items() if count > 1):
+            violations.append(f"{owner} has several replicas of tablets {repeated[:5]}")
+        chains = {(tablet, version, digest) for tablet, version, digest in held if version > 0}
+        first = first or (owner, chains)
+        if chains != first[1]:
+            odd = sorted(chains ^ first[1])[:5]
+            violations.append(f"{owner} and {first[0]} hold different versions: {odd}")
+    return violations
+
+
+def check_stores(facts):
+    """Versions, rowsets and blocks must reference each other, and the stores must pass
+    check_copies(). Runs and packs differ, but each needs a manifest or a checkpoint."""
+    violations = check_copies(facts)
     for fact in facts:
         node, val = fact["node"], fact["val"]
         rowsets, bound, blocks, parts, listed = (
@@ -162,9 +182,4 @@ def check_stores(facts):
             violations.append(f"{node}: orphaned packs of tablets {sorted(orphans)[:5]}")
         if val["strays"]:
             violations.append(f"{node}: unexpected files: {val['strays']}")
-        chains = {(tablet, *chain) for tablet, chain in val["tablets"].items() if chain[0] > 0}
-        first = first or (node, chains)
-        if chains != first[1]:
-            odd = sorted(chains ^ first[1])[:5]
-            violations.append(f"{node} and {first[0]} hold different versions: {odd}")
     return violations

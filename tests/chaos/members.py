@@ -11,19 +11,20 @@ from writers import DB
 
 
 class MembershipChange(Nemesis):
-    """Base class for admin operations."""
+    """Base class for admin operations. A new node gets the zone of the node that it replaces."""
 
     DEADLINE_S = 60  # counted from when the other faults stop
 
     def wait(self, what, fetch, send, done):
         """Calls send() until done(members) holds. fetch() returns (members or None, all data)."""
-        deadline = time.monotonic() + self.DEADLINE_S
+        seconds = self.DEADLINE_S * self.time_factor
+        deadline = time.monotonic() + seconds
         calm = None
         response = ""
         while calm is None or time.monotonic() < deadline:
             if calm is None and self.stop.is_set():
                 calm = time.monotonic()
-                deadline = calm + self.DEADLINE_S
+                deadline = calm + seconds
             members, data = fetch()
             if members is not None and done(members):
                 return members, data
@@ -37,9 +38,7 @@ class MembershipChange(Nemesis):
             p="nemesis",
             type="info",
             f="violation",
-            text=f"{what} did not finish in {self.DEADLINE_S} s: {response[:300]} {members} {data}"[
-                :3000
-            ],
+            text=f"{what} did not finish in {seconds} s: {response[:300]} {members} {data}"[:3000],
         )
         return None, None
 
@@ -57,7 +56,7 @@ class Members(MembershipChange):
 
     def replace(self, victims):
         """Adds a coordinator, then drops the victim."""
-        if self.add_node():
+        if self.add_node(victims[0].zone):
             self.drop(victims[0])
 
     def replace_dead(self, victims):
@@ -65,7 +64,7 @@ class Members(MembershipChange):
         victims[0].kill()
         self.history.count("kills")
         self.drop(victims[0])
-        self.add_node()
+        self.add_node(victims[0].zone)
 
     def transfer(self, _):
         self.history.count("transfers")
@@ -75,11 +74,11 @@ class Members(MembershipChange):
         send = (lambda: self.cluster.admin(f"coordinators/{command}")) if command else None
         return self.wait(what, lambda: self.cluster.listing("coordinators"), send, done)
 
-    def add_node(self):
+    def add_node(self, zone):
         members, data = self.change("listing the coordinators", None, bool)
         if members is None:
             return False
-        node = self.cluster.new_coordinator(data["next_id"])
+        node = self.cluster.new_coordinator(data["next_id"], zone)
         members, _ = self.change(
             f"adding {node.name}", None, lambda m: m.get(node.id, {}).get("standing") == "votes"
         )
@@ -130,7 +129,7 @@ class Participants(MembershipChange):
     def replace(self, victims):
         """Adds a participant and decommissions the victim, sometimes cancelling once first."""
         old = victims[0]
-        if not self.add_node():
+        if not self.add_node(old.zone):
             return
         if self.random.random() < 0.3:
             self.history.count("participants recommissioned")
@@ -179,7 +178,7 @@ class Participants(MembershipChange):
 
     def replace_dead(self, victims):
         """Adds a participant, then kills and drops the victim."""
-        if self.add_node():
+        if self.add_node(victims[0].zone):
             victims[0].kill()
             self.history.count("kills")
             self.drop(victims[0])
@@ -222,8 +221,8 @@ class Participants(MembershipChange):
         del node.options["rejoin"]
         node.may_exit = None
 
-    def add_node(self):
-        node = self.cluster.new_participant()
+    def add_node(self, zone):
+        node = self.cluster.new_participant(zone)
         if not self.change("adding", node, None, lambda w: node.id in w and w[node.id]["alive"]):
             return False
         self.history.count("participants added")

@@ -6,13 +6,17 @@ import random
 import signal
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import sickness
+import tide
 from net import CLIENTS, both_ways
 from nodes import WATCHDOG_S, WATCHDOG_STATUS
 
 CLOCKS = [1, 10, 60, 3600, 86400]
 TIMES = [0.3, 1, 2, 4, 8]
+ZONE_CUT_TIMES = [1, 4, 8, 15]  # the longer ones leave time for verdicts and for repair
+ZONE_SHARE = 0.5  # of the faults of a kind that has ZONE_ACTIONS, in a cluster with zones
 RESET = "meta l4proto tcp reject with tcp reset"
 
 
@@ -20,29 +24,40 @@ class Nemesis(threading.Thread):
     """Repeatedly injects and heals one kind of fault until stopped."""
 
     ACTIONS = {}  # "method victims" -> weight
+    ZONE_ACTIONS = {}  # likewise, for the victims "zone" and "zones"
     NEEDS_NET = False
     PAUSE = 1.0  # scales the pause between faults
 
-    def __init__(self, cluster, history, stop, seed, every):
+    def __init__(self, cluster, history, stop, seed, every, time_factor):
+        """`every` is the mean pause between faults in seconds. `time_factor` scales deadlines."""
         super().__init__(daemon=True)
         self.cluster = cluster
         self.history = history
         self.stop = stop
         self.random = random.Random(seed)
         self.every = every * self.PAUSE
+        self.time_factor = time_factor
 
     @classmethod
     def possible(cls, cluster):
         return bool(cluster.net) or not cls.NEEDS_NET
 
-    def run(self):
-        names, weights = list(self.ACTIONS), list(self.ACTIONS.values())
+    def actions(self):
+        """Pauses and yields the name of an action, again and again until stopped."""
         while not self.stop.wait(self.every * (0.3 + self.random.random() * 1.4)):
-            name = self.random.choices(names, weights)[0]
+            can_hit_zone = self.cluster.zones and self.ZONE_ACTIONS
+            hits_zone = can_hit_zone and (not self.ACTIONS or self.random.random() < ZONE_SHARE)
+            weights = self.ZONE_ACTIONS if hits_zone else self.ACTIONS
+            yield self.random.choices(list(weights), list(weights.values()))[0]
+
+    def run(self):
+        for name in self.actions():
             verb, what = name.split(" ", 1)
-            victims = [v for v in self.victims(what) if v.claimed.acquire(blocking=False)]
+            wanted = self.victims(what)
+            victims = [v for v in wanted if v.claimed.acquire(blocking=False)]
+            is_part_of_zone = what == "zone" and victims != wanted
             try:
-                if victims:
+                if victims and not is_part_of_zone:
                     leads = (
                         self.cluster.current_leader()
                         if verb in ("kill", "terminate", "freeze")
@@ -82,6 +97,13 @@ class Nemesis(threading.Thread):
         if what == "leader":
             leader = self.cluster.current_leader()
             return [leader] if leader else []
+        if what == "zone":  # if possible, one on which no other nemesis works
+            zones = self.cluster.nodes_by_zone()
+            free = [nodes for nodes in zones if not any(node.claimed.locked() for node in nodes)]
+            return self.random.choice(free or zones)
+        if what == "zones":
+            first, second = self.random.sample(self.cluster.nodes_by_zone(), 2)
+            return first + second
         if what == "majority":
             return self.random.sample(
                 usable, min(len(usable), len(self.cluster.coordinators) // 2 + 1)
@@ -116,62 +138,118 @@ class Kill(Nemesis):
         "terminate coordinator": 2,
         "terminate participant": 4,
     }
+    ZONE_ACTIONS = {"kill zone": 4, "terminate zone": 1}
 
-    def kill(self, victims):
+    def kill_all(self, victims):
         for node in victims:
             node.up = False
             node.signal(signal.SIGKILL)
         self.history.count("kills", len(victims))
         for node in victims:
             node.wait_exit()
+
+    def kill(self, victims):
+        self.kill_all(victims)
         self.hold([0, 0, 0, 0.1, 0.5, 1, 2, 4])
         for node in self.random.sample(victims, len(victims)):
             node.start()
 
     def terminate(self, victims):
-        for node in victims:
-            took = node.terminate()
-            self.history.count("graceful stops")
-            self.history.log(
-                p="nemesis",
-                type="info",
-                f="stop",
-                node=node.name,
-                took=took,
-                tail="" if took is not None and took < 8 else node.log_tail(),
-            )
-            if took is not None and not node.exited_cleanly():
-                self.record_exit(node)
-            self.stop.wait(self.random.random())
+        """Stops all victims gracefully at the same time, and starts each again."""
+        pauses_s = [self.random.random() for _ in victims]
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(self.terminate_node, victims, pauses_s))
+
+    def terminate_node(self, node, pause_s):
+        took = node.terminate()
+        self.history.count("graceful stops")
+        self.history.log(
+            p="nemesis",
+            type="info",
+            f="stop",
+            node=node.name,
+            took=took,
+            tail="" if took is not None and took < 8 else node.log_tail(),
+        )
+        if took is not None and not node.exited_cleanly():
+            self.record_exit(node)
+        self.stop.wait(pause_s)
+        node.start()
+
+
+class Outage(Kill):
+    """A zone stays down for longer than replace_dead_after_s. Its nodes return one by one."""
+
+    ACTIONS = {}
+    ZONE_ACTIONS = {"keep_down zone": 1}
+    PAUSE = 5
+
+    @classmethod
+    def possible(cls, cluster):
+        return bool(cluster.zones)
+
+    def keep_down(self, victims):
+        replace_dead_s = int(self.cluster.options["coordinator"]["replace_dead_after_s"])
+        self.kill_all(victims)
+        # Unlike hold(), this outlasts the other faults, so that each outage passes the limit.
+        time.sleep(replace_dead_s + self.random.choice([3, 10]))
+        for node in self.random.sample(victims, len(victims)):
             node.start()
+            self.hold([0, 2])
 
 
 class RollingRestart(Kill):
-    """Restarts one node at a time, and waits until it is ready before the next; see "Stopping and
-    restarting" in docs/operate/operations.md. Either role may be the first."""
+    """Restarts one node or one zone at a time, and waits until it is ready before the next; see
+    "Stopping and restarting" in docs/operate/operations.md.
+
+    Other faults can keep a node from becoming ready for as long as they last. The first rolling
+    restart of a round therefore continues after them. With zones, that one goes by zone."""
+
+    READY_S = 60  # for each node or zone, once the other faults have ended
 
     def run(self):
+        self.restart_all(by_zone=bool(self.cluster.zones), must_finish=True)
         while not self.stop.wait(self.every * self.random.random()):
-            first, second = self.random.sample(
-                [self.cluster.coordinators, self.cluster.participants], 2
-            )
-            nodes = first + second
-            self.record("rolling restart", nodes, "begin")
-            if all(self.restart(node) for node in nodes):
-                self.history.count("rolling restarts")
-            self.record("rolling restart", nodes, "end")
+            by_zone = bool(self.cluster.zones) and self.random.random() < ZONE_SHARE
+            self.restart_all(by_zone, must_finish=False)
 
-    def restart(self, node):
-        """Returns False if the faults end before the node is ready again."""
-        is_dropped = lambda: node not in self.cluster.nodes()
-        with node.claimed:
-            if not is_dropped() and not self.stop.is_set():
+    def restart_all(self, by_zone, must_finish):
+        if by_zone:
+            groups = self.random.sample(self.cluster.nodes_by_zone(), len(self.cluster.zones))
+        else:
+            roles = self.random.sample([self.cluster.coordinators, self.cluster.participants], 2)
+            groups = [[node] for role in roles for node in role]
+        nodes = [node for group in groups for node in group]
+        self.record("rolling restart", nodes, "begin")
+        finished = all(self.restart(group, must_finish) for group in groups)
+        if finished:
+            self.history.count(
+                "rolling restarts by zone" if by_zone else "rolling restarts by node"
+            )
+        self.record("rolling restart", nodes, "end", finished=finished)
+
+    def restart(self, group, must_finish):
+        """Restarts the nodes together. Returns whether all of them became ready again."""
+        remaining = lambda: [node for node in group if node in self.cluster.nodes()]  # not dropped
+        unready = lambda: [node for node in remaining() if not node.is_probe_ready()]
+        with sickness.together(node.claimed for node in group):
+            if self.stop.is_set() and not must_finish:
+                return False
+            for node in remaining():
                 self.history.count(f"{node.role} restarts")
-                self.terminate([node])
+            self.terminate(remaining())
         while not self.stop.wait(0.2):
-            if is_dropped() or node.is_probe_ready():
+            if not unready():
                 return True
-        return False
+        if not must_finish:
+            return False
+        try:
+            seconds = self.READY_S * self.time_factor
+            return tide.wait_until(f"{group} are ready", lambda: not unready(), seconds, 0.2)
+        except tide.Timeout as error:
+            reasons = {node: node.why_unready() for node in unready()}
+            self.history.log(p="nemesis", type="info", f="violation", text=f"{error}: {reasons}")
+            return False
 
 
 class Pause(Nemesis):
@@ -182,6 +260,7 @@ class Pause(Nemesis):
         "freeze majority": 2,
         "freeze participants": 2,
     }
+    ZONE_ACTIONS = {"freeze zone": 1}
 
     def freeze(self, victims):
         for node in victims:
@@ -195,25 +274,27 @@ class Pause(Nemesis):
 
 
 class Sick(Nemesis):
-    """One node is slow, hung or half cut off for long enough that the cluster adapts to it."""
+    """A node or a zone is slow, hung or half cut off for long enough that the cluster adapts."""
 
     ACTIONS = {"sicken leader": 3, "sicken coordinator": 1, "sicken participant": 6}
+    ZONE_ACTIONS = {"sicken zone": 1}
 
     def sicken(self, victims):
-        node = victims[0]
         faults = {**sickness.OF_MACHINE, **(sickness.OF_LINKS if self.cluster.net else {})}
         name = self.random.choice(list(faults))
         self.history.count(f"lasting {name}")
-        self.history.log(p="nemesis", type="info", f="sick", node=node.name, fault=name)
+        who = [node.name for node in victims]
+        self.history.log(p="nemesis", type="info", f="sick", who=who, fault=name)
         begin = time.monotonic()
-        with faults[name](node):
+        with sickness.together(map(faults[name], victims)):
             self.hold([8, 15, WATCHDOG_S + 5])
         # The watchdog may have begun to end the process just before the disk returned. ExitMonitor
         # reports any other exit once the node is released.
         overdue = name == "hung-disk" and time.monotonic() - begin > WATCHDOG_S - 1
-        if overdue and node.exits_within(3) and node.child.returncode == WATCHDOG_STATUS:
-            self.history.count("exits on a hung disk")
-            node.start()
+        for node in victims:
+            if overdue and node.exits_within(3) and node.child.returncode == WATCHDOG_STATUS:
+                self.history.count("exits on a hung disk")
+                node.start()
 
 
 class NetworkFault(Nemesis):
@@ -223,9 +304,7 @@ class NetworkFault(Nemesis):
 
     def run(self):
         # Network faults may overlap with any other fault, so nodes are not claimed.
-        names, weights = list(self.ACTIONS), list(self.ACTIONS.values())
-        while not self.stop.wait(self.every * (0.3 + self.random.random() * 1.4)):
-            name = self.random.choices(names, weights)[0]
+        for name in self.actions():
             verb, what = name.split(" ", 1)
             victims = self.victims(what)
             if victims:
@@ -259,6 +338,7 @@ class Partition(NetworkFault):
         "cut_clients all": 1,
         "bridge leader": 4,
     }
+    ZONE_ACTIONS = {"cut_off zone": 1, "separate zones": 1}
 
     def cut(self, pairs, verdict="drop", times=()):
         self.history.count("partitions")
@@ -267,6 +347,17 @@ class Partition(NetworkFault):
     def isolate(self, victims):
         """Cuts the victims off from all nodes, but not from clients."""
         self.cut(both_ways(victims, self.names()))
+
+    def cut_off(self, victims):
+        """The nodes of a zone reach only each other and the clients."""
+        others = [name for name in self.names() if name not in victims]
+        self.cut(both_ways(victims, others), times=ZONE_CUT_TIMES)
+
+    def separate(self, victims):
+        """Two zones do not reach each other, but both reach the third."""
+        zone = lambda name: self.cluster.by_name[name].zone
+        pairs = [(a, b) for a in victims for b in victims if zone(a) != zone(b)]
+        self.cut(pairs, times=ZONE_CUT_TIMES)
 
     def halve(self, victims):
         some = self.random.sample(victims, len(victims) // 2)

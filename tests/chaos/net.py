@@ -85,7 +85,10 @@ class Net:
         return [] if name == CLIENTS else ["nsenter", f"--net=/run/netns/{name}"]
 
     def add(self, name):
-        """Creates a node's namespace and returns its IP address."""
+        """Creates a node's namespace and returns its IP address. A node of a later cluster gets the
+        namespace of the earlier node with its name."""
+        if os.path.exists(f"/run/netns/{name}"):
+            return self.addresses[name]
         number = len(self.addresses)
         address = f"10.66.0.{number}"
         self._ip(f"netns add {name}")

@@ -3,6 +3,7 @@
 
 `tidegate cluster` only lays out loopback clusters, so this module writes the configuration."""
 
+import itertools
 import os
 import random
 import secrets
@@ -22,6 +23,7 @@ STARTUP_S = 15
 STOP_S = 30
 WATCHDOG_S = 20  # before a disk has hung for this long, its node must not exit with WATCHDOG_STATUS
 WATCHDOG_STATUS = 70
+ZONES = ("east", "north", "west")
 DEFAULTS = {
     "coordinator": {
         "drain_s": 1,
@@ -39,7 +41,7 @@ STORM = {"coordinator": {"snapshot_bytes": "64k"}, "participant": {"heartbeat_ms
 
 
 class Node(tide.Node):
-    def __init__(self, cluster, role, number, own_disk=False):
+    def __init__(self, cluster, role, number, zone, own_disk=False):
         if cluster.net:
             self.host, ports = cluster.net.add(f"{role}-{number}"), (8030, 9010, 9020, 9030)
         else:
@@ -49,6 +51,9 @@ class Node(tide.Node):
         super().__init__(cluster, role, {"id": number, **addresses})
         cluster.by_name[self.name] = self
         self.options = {**cluster.defaults[role], **cluster.options[role]}  # written at every start
+        self.zone = zone  # None in a cluster without zones
+        if zone:
+            self.options["zone"] = zone
         if role == "participant":
             self.options["export_folders"] = os.path.join(cluster.folder, "exports")
             self.options["participant_id"] = number
@@ -173,15 +178,18 @@ class Cluster(tide.Cluster):
         tls=False,
         sync_ms=1,
         nginx_config=None,
+        zones=(),
     ):
         """`net` may be None. `options` are strings of the form "role:name=value". With the path
-        `nginx_config`, which needs `tls`, nginx runs beside the clients at the address `gateway`."""
+        `nginx_config`, which needs `tls`, nginx runs beside the clients at the address `gateway`.
+        The nodes of each role are assigned to `zones` in turn."""
         super().__init__(start=False, tls=tls)
         if tls:
             os.makedirs(self.certs)
             self.cert("create-ca")
         os.makedirs(os.path.join(self.folder, "exports"))
         self.net = net
+        self.zones = zones
         self.sync_ms = sync_ms  # added to every sync of a healthy disk
         self.source_ip = ADMIN_ADDRESS if net else None
         self.secret = secrets.token_hex(16)
@@ -202,7 +210,8 @@ class Cluster(tide.Cluster):
 
         def create(role, count):
             fillable = rng.randint(1, count) if net and self.has_small_disk else None
-            return [Node(self, role, i, i == fillable) for i in range(1, count + 1)]
+            zone = itertools.cycle(zones or [None])
+            return [Node(self, role, i, next(zone), i == fillable) for i in range(1, count + 1)]
 
         self.coordinators = create("coordinator", coordinators)
         self.participants = create("participant", participants)
@@ -236,16 +245,16 @@ class Cluster(tide.Cluster):
             self.port_blocks.append(tide.Ports())
         return self.port_blocks[-1].spare.pop()
 
-    def new_coordinator(self, number):
+    def new_coordinator(self, number, zone):
         """Starts a coordinator, which joins by itself. `number` is the next free id. See add()."""
-        node = Node(self, "coordinator", number)
+        node = Node(self, "coordinator", number, zone)
         node.start()
         return node
 
-    def new_participant(self):
+    def new_participant(self, zone):
         """Starts a participant, which registers itself. See add()."""
         count = sum(name.startswith("participant") for name in list(self.by_name))
-        node = Node(self, "participant", count + 1)
+        node = Node(self, "participant", count + 1, zone)
         node.start()
         return node
 
@@ -257,6 +266,10 @@ class Cluster(tide.Cluster):
     def remove(self, node):
         setattr(self, node.role + "s", [n for n in getattr(self, node.role + "s") if n is not node])
         self.update_nginx()
+
+    def nodes_by_zone(self):
+        """A list of nodes for each zone, in the order of nodes(). Empty without zones."""
+        return [[node for node in self.nodes() if node.zone == zone] for zone in self.zones]
 
     def listing(self, kind):
         """Returns /api/nodes or /api/coordinators as (entries by id, all data), or two Nones."""

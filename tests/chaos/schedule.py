@@ -3,6 +3,7 @@
 
 import random
 import threading
+import time
 
 from disks import Disk, SlowDisk, Sync
 from members import Members, Participants
@@ -12,6 +13,7 @@ from nemesis import (
     Depose,
     Flaky,
     Kill,
+    Outage,
     Partition,
     Pause,
     Reset,
@@ -28,6 +30,7 @@ KINDS = {
     "participants": Participants,
     "kill": Kill,
     "restart": RollingRestart,
+    "outage": Outage,
     "point": Point,
     "pause": Pause,
     "sick": Sick,
@@ -46,22 +49,49 @@ KINDS = {
 }
 
 
-def plan_rounds(rounds, seed, kinds, always=()):
+def shuffled_forever(rng, kinds):
+    while True:
+        yield from rng.sample(kinds, len(kinds))
+
+
+def plan_rounds(rounds, seed, kinds, always=(), has_zones=False):
     """Picks up to three kinds per round, cycling through all of them. Kinds in `always` are in
-    every round; a kind listed twice runs in two threads."""
+    every round; a kind listed twice runs in two threads. With zones, each round also takes the
+    next of the kinds that can hit a whole zone."""
     rng = random.Random(seed)
-    remaining = []
+    any_kind = shuffled_forever(rng, kinds)
+    zone_kinds = [kind for kind in kinds if has_zones and KINDS[kind].ZONE_ACTIONS]
+    zone_kind = shuffled_forever(rng, zone_kinds)
     plan = []
     for _ in range(rounds):
         chosen = [kind for kind in always if kind in kinds]
+        if zone_kinds and (kind := next(zone_kind)) not in chosen:
+            chosen.append(kind)
         while len(set(chosen)) < min(3, len(kinds)):
-            if not remaining:
-                remaining = rng.sample(kinds, len(kinds))
-            kind = remaining.pop()
-            if kind not in chosen:
+            if (kind := next(any_kind)) not in chosen:
                 chosen.append(kind)
         plan.append(chosen)
     return plan
+
+
+def plan_clusters(zones, rounds, seconds, clock=time.monotonic):
+    """Yields (whether it has zones, the numbers of its rounds) for each cluster of a run. The run has
+    `rounds` rounds or, if that is 0, starts new ones for `seconds`.
+
+    `zones` is "none", "all" or "half". With "half", a cluster without zones gets half of the rounds
+    or a third of the time. A cluster with zones then runs at least as many rounds."""
+    begin = clock()
+    number = 0
+
+    def numbers(at_least, until_s):
+        nonlocal number
+        while number < at_least or (not rounds and clock() - begin < until_s):
+            yield number
+            number += 1
+
+    if zones == "half" and rounds != 1:
+        yield False, numbers(rounds // 2, seconds / 3)
+    yield zones != "none", numbers(max(rounds, 2 * number), seconds)
 
 
 class ExitMonitor(threading.Thread):

@@ -21,6 +21,14 @@ def setting(setter, value, normal=0):
         setter(normal)
 
 
+@contextlib.contextmanager
+def together(contexts):
+    with contextlib.ExitStack() as stack:
+        for context in contexts:
+            stack.enter_context(context)
+        yield
+
+
 def slow_syncs(node, ms):
     return setting(node.faults.delay_syncs, ms, node.cluster.sync_ms)
 

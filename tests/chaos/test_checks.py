@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests of the checkers: each accepts a valid history and rejects an invalid one."""
 
+import itertools
 import json
 import os
 import tempfile
@@ -221,7 +222,21 @@ class Replicas(Case):
         self.assert_valid(tables.states_equal([one, one, {"node": "b", "at": 8, "hash": "y"}]))
         self.assert_violation(tables.states_equal([one, {"node": "b", "at": 7, "hash": "y"}]))
 
+    def test_one_replica_in_each_zone(self):
+        def violations(*west):
+            stores = [("east", {"1": [4, "x"]}), ("east", {"2": [3, "y"]})]
+            stores += [("west", tablets) for tablets in west]
+            return leaks.check_copies([{"zone": z, "val": {"tablets": t}} for z, t in stores])
+
+        both = {"1": [4, "x"], "2": [3, "y"]}
+        self.assert_valid(violations(both, {}))
+        self.assert_violation(violations(both, {"2": [3, "y"]}))
+        self.assert_violation(violations({"1": [4, "x"]}, {}))
+        self.assert_violation(violations({"1": [4, "x"]}, {"2": [2, "z"]}))
+
     def test_store_leaks(self):
+        names = itertools.count()
+
         def store(**changed):
             val = {
                 "tablets": {"1": [4, "x"]},
@@ -240,7 +255,7 @@ class Replicas(Case):
                 "strays": [],
                 **changed,
             }
-            return {"node": "a", "val": val}
+            return {"node": next(names), "val": val}
 
         self.assert_valid(leaks.check_stores([store(), store()]))
         self.assert_valid(leaks.check_stores([store(blocks=[])]))
@@ -498,6 +513,39 @@ class Schedule(Case):
         self.assertEqual({kind for chosen in plan for kind in chosen}, set(schedule.KINDS))
         self.assertEqual({len(set(chosen)) for chosen in plan}, {3})
         self.assertTrue(all("kill" in chosen for chosen in plan))
+
+    def test_rounds_with_zones_cycle_through_the_faults_of_zones(self):
+        plan = schedule.plan_rounds(7, 1, list(schedule.KINDS), has_zones=True)
+        expected = {"kill", "restart", "outage", "pause", "sick", "partition", "slowdisk"}
+        self.assertEqual({chosen[0] for chosen in plan}, expected)
+
+    def test_share_of_rounds_with_zones(self):
+        def run(zones, rounds=0, seconds=0):
+            """Returns a "z" for each round with zones, which takes 5 s, and "-" for one of 1 s."""
+            done = ""
+            clock = lambda: done.count("-") + 5 * done.count("z")
+            for has_zones, numbers in schedule.plan_clusters(zones, rounds, seconds, clock):
+                for number in numbers:
+                    self.assertEqual(number, len(done))
+                    done += "z" if has_zones else "-"
+            return done
+
+        self.assertEqual(run("none", seconds=3), "---")
+        self.assertEqual(run("all", seconds=12), "zzz")
+        self.assertEqual(run("half", seconds=9), "---zzz")
+        self.assertEqual(run("half", rounds=5, seconds=100), "--zzz")
+        self.assertEqual(run("half", rounds=1), "z")
+
+    def test_planned_restart_must_finish(self):
+        def violations(kinds, *finished):
+            events = [{"f": "round", "kinds": kinds}]
+            events += [{"f": "nemesis", "kind": "rolling restart", "finished": f} for f in finished]
+            return checks.recorded_violations(history.Recording([{"t": 0, **e} for e in events]))
+
+        self.assert_valid(violations(["kill"]))
+        self.assert_valid(violations(["kill", "restart"], True, False))
+        self.assert_violation(violations(["kill", "restart"]))
+        self.assert_violation(violations(["kill", "restart"], False))
 
 
 class Throughput(Case):
