@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Measures what clients notice of a sick node, of overload and of repair.
+"""Measures what clients notice of a sick node or zone, of overload and of repair.
 
   tests/chaos/bench_faults.py --only participant-syncs-500ms 'leader-*' --jobs 3
   tests/chaos/bench_faults.py --only participant-flapping --plot old new >latency.svg
@@ -35,7 +35,7 @@ import net
 import nodes
 import tide
 from bench_clients import Clients, Request
-from bench_scenarios import HEAVY, SCENARIOS, SETTLE_S, sleep
+from bench_scenarios import HEAVY, OF_ZONES, SCENARIOS, SETTLE_S, sleep
 from checks import percentile
 
 MET, MISSED, BROKEN = range(3)
@@ -93,13 +93,10 @@ class Run:
             return lagging()
         return 0
 
-    def named_share(self, names, begin, end):
-        named = [
-            any(names.intersection(named) for named in problems.values())
-            for at, problems in self.statuses
-            if begin <= at < end
-        ]
-        return sum(named) / max(1, len(named))
+    def status_share(self, condition, begin, end):
+        """The share of the statuses of that period for which condition(problems) holds."""
+        held = [condition(problems) for at, problems in self.statuses if begin <= at < end]
+        return sum(held) / max(1, len(held))
 
     def report(self, what, value, at_most=None, at_least=None, healthy=None):
         target, met = "", None
@@ -186,8 +183,11 @@ def measure(options, name):
     net.enter()
     tempfile.tempdir = "/run"  # a tmpfs of these namespaces
     # The forwarder is a single process, and could be overloaded before the disks or the nodes' CPUs.
-    network = net.Net() if name.startswith("overload-") else net.ShapedNet()
-    with Cluster(network, 1, options.option, 3, options.participants) as cluster:
+    has_much_traffic = name.startswith("overload-") or name in OF_ZONES
+    network = net.Net() if has_much_traffic else net.ShapedNet()
+    zones = nodes.ZONES if name in OF_ZONES else ()
+    participants = len(zones) * options.per_zone if zones else options.participants
+    with Cluster(network, 1, options.option, 3, participants, zones=zones) as cluster:
         run = Run(cluster, options)
         threading.excepthook = lambda crash: run.clients.violations.append(repr(crash.exc_value))
         try:
@@ -296,7 +296,8 @@ def arguments():
     add = parser.add_argument
     add("--only", nargs="+", default=["*"], metavar="NAME", help="scenarios; * matches any text")
     add("--list", action="store_true", help="only print the names of the scenarios")
-    add("--participants", type=int, default=3)
+    add("--participants", type=int, default=3, help="for the scenarios without zones")
+    add("--per-zone", type=int, default=4, help="participants in each zone, for zone-*")
     add("--seconds", type=float, default=26, help="duration of a fault")
     add("--replicas", type=int, default=20000, help="for repair-many-replicas")
     add("--jobs", type=int, default=1, help="how many of the mostly idle scenarios run at once")

@@ -14,9 +14,11 @@ import sickness
 import tide
 from bench_clients import Clients, rows_of
 from checks import percentile
+from sickness import together
 
 HEALTHY_S = 8
 SETTLE_S = 10  # the cluster has this long to adapt to a fault
+FIRST_S = 5  # the longest request while the cluster adapts, unless a scenario has another target
 SMALL = ("write", "read")
 NODE_VERDICTS = {"node_slow", "disk_stalled", "link_down"}
 
@@ -36,14 +38,6 @@ def sleep(seconds):
     begin = time.monotonic()
     time.sleep(seconds)
     return begin, time.monotonic()
-
-
-@contextlib.contextmanager
-def together(contexts):
-    with contextlib.ExitStack() as stack:
-        for context in contexts:
-            stack.enter_context(context)
-        yield
 
 
 def workload(run, large=False, retry=True):
@@ -88,18 +82,59 @@ def report_fault(run, healthy, period, first_s, targets=True):
         run.report("longest load of 21 MB, s", latency_ms(large, 1) / 1000)
 
 
-def sick_node(run, role, fault, first_s=5, or_named=()):
-    node = run.victim(role)
-    with contextlib.ExitStack() as stack, workload(run, large=role == "participant"):
+def measure_fault(run, fault, large, first_s):
+    """Reports what clients notice while fault() lasts. Returns the period after SETTLE_S."""
+    with contextlib.ExitStack() as stack, workload(run, large):
         healthy = sleep(HEALTHY_S)
-        stack.enter_context(fault(node))
-        if role == "participant":  # a limit on bandwidth has no effect until a load reaches it
+        stack.enter_context(fault())
+        if large:  # a limit on bandwidth has no effect until a load reaches it
             run.clients.start("large", run.clients.load("large", 21000, 1000))
-        period = run.hold_fault()
+        # The period includes the time to inject the fault, which grows with the number of nodes.
+        run.fault = period = healthy[1], run.hold_fault()[1]
         stack.callback(time.sleep, 1)  # the last requests must not profit from the end of the fault
     report_fault(run, healthy, period, first_s)
-    share = run.named_share({node.name, *or_named}, period[0] + SETTLE_S, period[1])
+    return period[0] + SETTLE_S, period[1]
+
+
+def sick_node(run, role, fault, first_s=FIRST_S, or_named=()):
+    node = run.victim(role)
+    settled = measure_fault(run, partial(fault, node), role == "participant", first_s)
+    names = {node.name, *or_named}
+    names_node = lambda problems: any(names.intersection(named) for named in problems.values())
+    share = run.status_share(names_node, *settled)
     run.report("statuses that name the node, %", 100 * share, at_least=90)
+
+
+def participants_of(zone):
+    return [node for node in zone if node.role == "participant"]
+
+
+def sick_zones(run, zones, fault):
+    """The targets are those of one participant. Every participant of one of the zones, which are
+    lists of nodes, must get a verdict."""
+
+    def has_verdicts(problems):
+        named = {name for problem in NODE_VERDICTS for name in problems.get(problem, [])}
+        return any(all(node.name in named for node in participants_of(zone)) for zone in zones)
+
+    settled = measure_fault(run, fault, large=True, first_s=FIRST_S)
+    share = run.status_share(has_verdicts, *settled)
+    run.report("statuses with a zone's verdicts, %", 100 * share, at_least=90)
+
+
+def slow_zone(run):
+    """The zone's coordinator is healthy, and clients keep using it."""
+    zone = run.cluster.nodes_by_zone()[1]
+    slow = [sickness.slow_syncs(node, 300) for node in participants_of(zone)]
+    sick_zones(run, [zone], partial(together, slow))
+
+
+def cut_between_zones(run):
+    """Clients use the leader, which still reaches every node."""
+    leader = run.cluster.leader()
+    run.healthy = run.clients.nodes = [leader]
+    zones = [zone for zone in run.cluster.nodes_by_zone() if leader not in zone]
+    sick_zones(run, zones, partial(run.cluster.net.dropping, sickness.between(*zones)))
 
 
 def leader_clock(run, seconds):
@@ -379,7 +414,7 @@ def sick_node_scenarios():
         if role != "participant":  # a coordinator needs less than 1 MB/s here
             del faults["disk-1mbs"], faults["link-1mbs"]
         for name, fault in faults.items():
-            first_s = 3 if name == "power-off" else 10 if role == "leader" else 5
+            first_s = 3 if name == "power-off" else 10 if role == "leader" else FIRST_S
             if (role, name) == ("participant", "hung-disk"):
                 first_s = 1.5
             yield f"{role}-{name}", partial(sick_node, role=role, fault=fault, first_s=first_s)
@@ -426,9 +461,12 @@ HEAVY = {
     "repair-many-replicas": many_lagging,
     "repair-new-replicas": new_replicas,
 }
+# These run in three zones, each with one coordinator and several participants.
+OF_ZONES = {"zone-syncs-300ms": slow_zone, "zone-cut-from-zone": cut_between_zones}
 SCENARIOS = {
     **dict(sick_node_scenarios()),
     **dict(one_link_scenarios()),
+    **OF_ZONES,
     "leader-clock-3s": partial(leader_clock, seconds=3),
     "leader-clock-5min": partial(leader_clock, seconds=300),
     "slow-disk-then-kill": partial(
