@@ -17,6 +17,7 @@
 #include "tests/sim/sim_client.h"
 #include "tests/sim/sim_coordinator.h"
 #include "tests/sim/sim_disk_calls.h"
+#include "tests/sim/sim_domain_faults.h"
 #include "tests/sim/sim_exports.h"
 #include "tests/sim/sim_jobs.h"
 #include "tests/sim/sim_labels.h"
@@ -220,14 +221,30 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     }
 }
 
+/* Whether the fault that has just begun may stop loads for as long as it lasts. Two dead replicas do that
+ * if nothing is replaced. A leader that reaches only the participants of its own domain hands over, but later
+ * than SIM_REPLACE_DEAD_MS. By then it has moved the quorums into that domain, which its successor cannot reach. */
+static bool may_lose_quorum(const struct sim_net *net)
+{
+    const struct sim_coordinator *leader = sim_coordinator_leader(net->coordinators);
+    if (sim_net_replace_dead_ms(net) == 0)
+        return net->result->pair_kills > 0;
+    return sim_net_has_domains(net) && leader != NULL &&
+           sim_fault_of(net, sim_coordinator_node(leader)) == SIM_CUT_FROM_PARTICIPANTS;
+}
+
 /* Gives the cluster time to adapt to a lasting fault, which the random faults do not. The last table
  * always has three replicas and needs a majority. */
 static void cluster_sicken(struct cluster *cluster)
 {
     struct sim_net *net = &cluster->net;
     net->settling = true;
-    sim_fault_begin_random(net,
-                           ADAPT_US + ADAPTED_US + sim_world_below(&net->world, OVERLAP_US_MAX));
+    const uint64_t span_us = ADAPT_US + ADAPTED_US + sim_world_below(&net->world, OVERLAP_US_MAX);
+    if (sim_net_has_domains(net))
+        sim_domain_faults_begin(net, span_us);
+    else
+        sim_fault_begin_random(net, span_us);
+    const bool may_lack_quorum = may_lose_quorum(net);
     sim_traffic_start(net->traffic, (struct sim_rates){.per_second[SIM_LOAD] = STEADY_LOADS_PER_S,
                                                        .first_table = SIM_TABLES - 1,
                                                        .last_table = SIM_TABLES - 1});
@@ -236,9 +253,13 @@ static void cluster_sicken(struct cluster *cluster)
     const uint64_t from_us = net->world.now_us - ADAPTED_US;
     const struct sim_latency loads =
         sim_traffic_latency(net->traffic, SIM_LOAD, from_us, from_us + ADAPTED_US / 4);
-    if (loads.succeeded < loads.count)
-        sim_net_fail(net, "only %u of %u loads succeeded in time beside one sick node: %s",
+    if (loads.succeeded < loads.count && !may_lack_quorum)
+        sim_net_fail(net, "only %u of %u loads succeeded in time beside one lasting fault: %s",
                      loads.succeeded, loads.count, sim_traffic_last_error(net->traffic));
+    /* The archive table may have been created during the outage, on the participants that were up. */
+    const tablet_id crowded = sim_check_crowded_tablet(cluster->check, false);
+    if (net->result->domain_kills > 0 && crowded != 0)
+        sim_net_fail(net, "tablet %lu did not wait for a domain that is down", crowded);
     net->settling = false;
 }
 
@@ -394,6 +415,19 @@ static bool cluster_has_corruption(const struct cluster *cluster)
     return false;
 }
 
+/* Whether a verdict still keeps replicas from a participant. In a large cluster, balance is then likely to
+ * move some there when the verdict ends. */
+static bool cluster_may_resume_balance(struct cluster *cluster)
+{
+    struct sim_coordinator *leader = sim_coordinator_leader(cluster->coordinators);
+    if (leader == NULL || !sim_net_has_domains(&cluster->net))
+        return false;
+    for (node_id node = 1; node <= cluster->net.participant_count; node++)
+        if (health_is_slow(sim_coordinator_dispatch(leader)->health, node))
+            return true;
+    return false;
+}
+
 /* Reads every replica and waits for the results. */
 static void cluster_read_all(struct cluster *cluster, bool strict)
 {
@@ -462,14 +496,19 @@ static void cluster_finish(struct cluster *cluster)
     uint64_t last_move_us = world->now_us;
     while (world->now_us < until &&
            (cluster_has_corruption(cluster) || !sim_check_is_settled(cluster->check) ||
+            sim_check_crowded_tablet(cluster->check, true) != 0 ||
             world->now_us < last_move_us + BALANCED_US)) {
         sim_world_run(world, SETTLE_STEP_US);
-        if (sim_check_moves(cluster->check) != moves)
+        if (sim_check_moves(cluster->check) != moves || cluster_may_resume_balance(cluster))
             last_move_us = world->now_us;
         moves = sim_check_moves(cluster->check);
     }
     if (cluster_has_corruption(cluster))
         sim_net_fail(&cluster->net, "corruption is still being reported");
+    const tablet_id crowded = sim_check_crowded_tablet(cluster->check, true);
+    if (crowded != 0)
+        sim_net_fail(&cluster->net,
+                     "tablet %lu has several replicas in one domain, and none in another", crowded);
     sim_check_copies(&cluster->net);
     cluster->net.result->moves = moves;
     cluster_wait_cleaned(cluster);

@@ -55,7 +55,7 @@ struct cluster_sim_options {
     uint64_t span_us;         /* maximum duration of the workload */
     unsigned operations;      /* maximum number of client operations */
     bool inject_faults;
-    bool sick_node;       /* one node has a lasting fault, from long before the other faults */
+    bool sick_node;       /* one node or domain has a lasting fault, from long before the others */
     bool steady_recovery; /* loads continue after the faults, until all replicas are healthy */
     bool pause_leaders;   /* regularly; inject_faults also does, but seldom with a successor */
     bool jobs;
@@ -75,6 +75,15 @@ struct cluster_sim_options {
 static inline bool sim_seed_changes_replication(uint64_t seed)
 {
     return seed % 17 >= 14 && seed % 4 != 2;
+}
+
+/* One seed in five has nine or twelve participants in three domains, which are mostly zones. */
+static inline struct sim_layout sim_seed_layout(uint64_t seed)
+{
+    const uint64_t choice = 7 * seed % 61; /* the factor spreads them over any range of seeds */
+    if (choice >= 12)
+        return (struct sim_layout){0};
+    return (struct sim_layout){choice % 2 == 0 ? 9 : 12, choice < 10 ? SIM_ZONES : SIM_HOSTS};
 }
 
 enum cluster_sim_mutant {
@@ -164,6 +173,10 @@ struct cluster_sim_result {
     uint64_t discarded_loads; /* that wrote under a lease, and then started over */
     uint64_t late_loads;      /* copies of a LOAD that were held back */
     uint64_t lasting_faults, steady_loads;
+    uint64_t domain_kills, domain_pauses, slow_domains, domain_cuts;
+    uint64_t dead_domains;       /* that a leader had not heard from for replace_dead_ms */
+    uint64_t pair_kills;         /* of two participants that share a tablet */
+    uint64_t replaced_pairs;     /* both had lost that tablet when they returned */
     uint64_t checked_precommits; /* times that the disks of such a rowset were counted */
     uint64_t late_commits;       /* with long_precommits: that succeeded after the faults */
     uint64_t lost_sectors, syncs;

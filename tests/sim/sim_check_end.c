@@ -58,6 +58,35 @@ static bool have_moved_all(const struct state *state)
     return true;
 }
 
+static unsigned domain_bit(const struct sim_check *check, node_id node)
+{
+    return 1u << sim_net_domain(check->net, sim_node(node - 1));
+}
+
+tablet_id sim_check_crowded_tablet(const struct sim_check *check, bool with_archive)
+{
+    const struct state *state = newest_state(check);
+    unsigned available = 0;
+    if (state == NULL)
+        return 0;
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        if (!state->participants.list[i].decommissioning)
+            available |= domain_bit(check, state->participants.list[i].node);
+    for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
+         tablet = tablet->hh.next) {
+        unsigned used = 0;
+        for (unsigned slots = tablet_all(tablet); slots != 0; slots &= slots - 1)
+            used |= domain_bit(check, tablet->replicas[__builtin_ctz(slots)].node);
+        const bool shares_domain =
+            __builtin_popcount(used) < __builtin_popcount(tablet_all(tablet));
+        const bool is_checked =
+            !tablet->table->purged && (with_archive || tablet->table->db != SYSTEM_DB_ID);
+        if (is_checked && shares_domain && (available & ~used) != 0)
+            return tablet->id;
+    }
+    return 0;
+}
+
 uint64_t sim_check_moves(const struct sim_check *check)
 {
     const struct state *state = newest_state(check);

@@ -12,6 +12,8 @@ bool sim_check_is_settled(const struct sim_check *check);
 void sim_check_end(struct sim_check *check, const struct sim_clients *clients);
 /* Checks that participants store nothing but bound rowsets of their current tablets. */
 void sim_check_leaks(struct sim_check *check);
+/* Returns a tablet whose replicas could be in more failure domains than they are, or 0. */
+tablet_id sim_check_crowded_tablet(const struct sim_check *check, bool with_archive);
 /* The number of replica move steps so far. */
 uint64_t sim_check_moves(const struct sim_check *check);
 /* Returns NULL if compaction is idle and only current runs are stored, else what is wrong. */

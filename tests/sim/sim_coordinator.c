@@ -22,8 +22,7 @@
 
 enum {
     LEASE_MS = 2000,
-    REPLACE_DEAD_MS = 2500, /* this and the next are enabled for some seeds only */
-    COMPARE_INTERVAL_MS = 8000,
+    COMPARE_INTERVAL_MS = 8000,          /* for some seeds only */
     PARTICIPANT_TIMEOUT_US = 400 * 1000, /* short, so that calls time out and are repeated */
     PAUSE_DELAY_US = 100 * 1000,
     PAUSE_US_MIN = 800 * 1000,
@@ -411,13 +410,15 @@ static void sim_bootstrap(struct sim_coordinator *coordinator)
     raft_configuration_close(&configuration);
 }
 
-static struct daemon_options daemon_options_of(uint64_t seed, const struct state_limits *defaults)
+static struct daemon_options daemon_options_of(const struct sim_net *net,
+                                               const struct state_limits *defaults)
 {
     static const uint64_t archive_after_ms[] = {0, 0, 200, 2000, 3600000, 0, 500};
+    const uint64_t seed = net->options->seed;
     return (struct daemon_options){
         .publish_wait_ms = 300000,
         .precommit_timeout_ms = PRECOMMIT_TIMEOUT_MS,
-        .replace_dead_ms = seed % 5 == 1 ? REPLACE_DEAD_MS : 0,
+        .replace_dead_ms = sim_net_replace_dead_ms(net),
         .balance = true,
         /* Never with seed % 4 == 3, where only the scrubber may find corruption (cluster_sim.c). */
         .compare_interval_ms = seed % 2 == 0 ? COMPARE_INTERVAL_MS : 0,
@@ -464,7 +465,7 @@ static void open_core(struct sim_coordinator *coordinator)
     struct coordinator_core_options options = {
         .self = coordinator->i + 1,
         .participant_lease_ms = LEASE_MS,
-        .daemons = daemon_options_of(net->options->seed, &coordinator->raft.state.limits)};
+        .daemons = daemon_options_of(net, &coordinator->raft.state.limits)};
     if (sim_net_is_scripted(net))
         sim_defaults_apply(&options);
     if (net->options->short_archive) {

@@ -15,6 +15,19 @@ enum sim_fault_kind sim_fault_of(const struct sim_net *net, int node)
                : SIM_NO_FAULT;
 }
 
+static bool is_kill(enum sim_fault_kind kind)
+{
+    return kind == SIM_KILLED || kind == SIM_POWERED_OFF;
+}
+
+bool sim_fault_allows_start(const struct sim_net *net, int node)
+{
+    const bool has_stopped = node < SIM_COORDINATORS
+                                 ? sim_coordinator_is_down(net->coordinators[node])
+                                 : !net->participants[node - SIM_COORDINATORS].process.alive;
+    return has_stopped && sim_net_is_present(net, node) && !is_kill(sim_fault_of(net, node));
+}
+
 uint64_t sim_faults_end_us(const struct sim_net *net)
 {
     uint64_t us = net->world.now_us;
@@ -121,6 +134,8 @@ static void on_pause(void *data)
 static void on_restart(void *data)
 {
     const struct sim_node_fault *f = data;
+    if (!sim_fault_allows_start(f->net, f->node))
+        return;
     if (f->node < SIM_COORDINATORS)
         sim_coordinator_boot(f->net->coordinators[f->node]);
     else
@@ -129,11 +144,14 @@ static void on_restart(void *data)
 
 static void kill_node(struct sim_node_fault *f)
 {
-    if (f->node < SIM_COORDINATORS)
-        sim_coordinator_crash(f->net->coordinators[f->node]);
-    else
-        sim_participant_crash(&f->net->participants[f->node - SIM_COORDINATORS],
+    if (f->node >= SIM_COORDINATORS) {
+        struct sim_participant *participant = &f->net->participants[f->node - SIM_COORDINATORS];
+        participant->auto_restart = false;
+        sim_participant_crash(participant,
                               f->fault.kind == SIM_KILLED ? SIM_LOSS_NONE : SIM_LOSS_ALL);
+    } else if (sim_coordinator_is_up(f->net->coordinators[f->node])) {
+        sim_coordinator_crash(f->net->coordinators[f->node]);
+    }
     sim_world_after(&f->net->world, remaining_us(f), on_restart, f, NULL);
 }
 
@@ -155,7 +173,7 @@ static int peer_of(const struct sim_net *net, int node)
 {
     if (node < SIM_COORDINATORS)
         return (int)sim_net_next_coordinator(net, (unsigned)node);
-    if (net->layout.domains == SIM_ONE_HOST)
+    if (!sim_net_has_domains(net))
         return sim_node(node == sim_node(0));
     return sim_node(sim_net_domain(net, node) == 0); /* in another domain */
 }
@@ -174,7 +192,7 @@ static void begin(struct sim_net *net, int node, struct sim_fault fault, uint64_
                     fault.kind, fault.amount, f->until_us);
     if (fault.kind == SIM_PAUSES) {
         on_pause(f);
-    } else if (fault.kind == SIM_KILLED || fault.kind == SIM_POWERED_OFF) {
+    } else if (is_kill(fault.kind)) {
         kill_node(f);
     } else if (fault.kind == SIM_CLOCK_BEHIND) {
         sim_coordinator_jump_clock(net->coordinators[node], -(int64_t)amount_us(f));

@@ -58,6 +58,8 @@ void sim_fault_cut_domains(struct sim_net *net, int a, int b, uint64_t span_us);
 void sim_fault_begin_random(struct sim_net *net, uint64_t span_us);
 /* The node's fault at this moment. Accepts SIM_CLIENT. */
 enum sim_fault_kind sim_fault_of(const struct sim_net *net, int node);
+/* Whether the node is present, has stopped, and no fault keeps it down. */
+bool sim_fault_allows_start(const struct sim_net *net, int node);
 /* When the last fault ends; now if there is none. */
 uint64_t sim_faults_end_us(const struct sim_net *net);
 

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "tests/sim/sim_domain_faults.h"
 #include "tests/sim/sim_rot.h"
 
 enum { FAULT_INTERVAL_US_MAX = 500 * 1000, SWIZZLE_US_MAX = 150 * 1000, HOUR_MS = 3600 * 1000 };
@@ -230,7 +231,7 @@ static void set_normal_speed(struct sim_nemesis *nemesis)
 static void crash_coordinator(struct sim_nemesis *nemesis, unsigned i)
 {
     struct sim_coordinator *coordinator = nemesis->coordinators[i];
-    if (sim_coordinator_is_down(coordinator) && nemesis->net->coordinator_present[i])
+    if (sim_fault_allows_start(nemesis->net, (int)i))
         sim_coordinator_boot(coordinator);
     else if (sim_coordinator_is_up(coordinator))
         sim_coordinator_crash(coordinator);
@@ -243,7 +244,7 @@ static void crash_participant(struct sim_nemesis *nemesis, unsigned i)
         participant->auto_restart = false;
         sim_participant_crash(participant,
                               (enum sim_disk_loss)sim_world_below(world_of(nemesis), SIM_LOSSES));
-    } else if (nemesis->net->participant_present[i]) {
+    } else if (sim_fault_allows_start(nemesis->net, sim_node(i))) {
         sim_participant_start(participant);
     }
 }
@@ -267,12 +268,10 @@ static void restart_some(struct sim_nemesis *nemesis)
     /* For some seeds, nodes stay down long enough to lag far behind. */
     unsigned permille = nemesis->net->options->seed % 3 == 0 ? 70 : 350;
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
-        if (nemesis->net->coordinator_present[i] &&
-            sim_coordinator_is_down(nemesis->coordinators[i]) && chance(nemesis, permille))
+        if (sim_fault_allows_start(nemesis->net, (int)i) && chance(nemesis, permille))
             sim_coordinator_boot(nemesis->coordinators[i]);
     for (unsigned i = 0; i < nemesis->net->participant_count; i++)
-        if (nemesis->net->participant_present[i] && !nemesis->participants[i].process.alive &&
-            chance(nemesis, permille))
+        if (sim_fault_allows_start(nemesis->net, sim_node(i)) && chance(nemesis, permille))
             sim_participant_start(&nemesis->participants[i]);
 }
 
@@ -599,6 +598,8 @@ void sim_nemesis_start(struct sim_nemesis *nemesis)
     sim_world_after(world_of(nemesis), FAULT_INTERVAL_US_MAX, on_fault_timer, nemesis, NULL);
     if (nemesis->net->options->seed % 2 == 1 || nemesis->net->options->seed % 3 == 1)
         sim_world_after(world_of(nemesis), FAULT_INTERVAL_US_MAX, on_unbound_timer, nemesis, NULL);
+    if (sim_net_has_domains(nemesis->net))
+        sim_domain_faults_start(nemesis->net);
 }
 
 void sim_nemesis_end(struct sim_nemesis *nemesis)
@@ -612,13 +613,13 @@ void sim_nemesis_end(struct sim_nemesis *nemesis)
         struct sim_participant *participant = &nemesis->participants[i];
         sim_disk_set_full(participant->disk, false);
         sim_disk_set_fault(participant->disk, SIM_FAULT_NONE, 0);
-        if (net->participant_present[i] && !participant->process.alive)
+        if (sim_fault_allows_start(net, sim_node(i)))
             sim_participant_start(participant);
     }
     /* Let a coordinator that has just crashed finish closing. */
     sim_world_run(&net->world, 10);
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
-        if (net->coordinator_present[i] && sim_coordinator_is_down(nemesis->coordinators[i]))
+        if (sim_fault_allows_start(net, (int)i))
             sim_coordinator_boot(nemesis->coordinators[i]);
     reconcile_members(nemesis);
     /* No broken connection tells the participants of this change, and no later fault makes up for it. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Injects faults: partitions, message delay and loss, crashes, failing or full disks, corruption,
- * lasting faults (sim_fault.h), clock jumps and coordinator membership changes. */
+ * lasting faults (sim_fault.h, sim_domain_faults.h), clock jumps and coordinator membership changes. */
 #ifndef TG_TESTS_SIM_SIM_NEMESIS_H
 #define TG_TESTS_SIM_SIM_NEMESIS_H
 

@@ -24,7 +24,7 @@ int sim_net_domain(const struct sim_net *net, int node)
 {
     if (node == SIM_CLIENT)
         return -1;
-    if (net->layout.domains == SIM_ONE_HOST)
+    if (!sim_net_has_domains(net))
         return 0;
     return (node < SIM_COORDINATORS ? node : node - SIM_COORDINATORS) % SIM_DOMAINS;
 }

@@ -24,6 +24,7 @@ enum {
     SIM_VERSION_LOADS_MAX = 3, /* of one transaction into one table */
     SIM_LOADS_MAX = 4096,
     SIM_WAIT_VISIBLE_MS = 1500,
+    SIM_REPLACE_DEAD_MS = 2500,
     SIM_REBUCKET_PAUSE_US = 700 * 1000
 };
 
@@ -74,6 +75,11 @@ static inline bool sim_net_is_present(const struct sim_net *net, int node)
                                    : net->participant_present[node - SIM_COORDINATORS];
 }
 
+static inline bool sim_net_has_domains(const struct sim_net *net)
+{
+    return net->layout.domains != SIM_ONE_HOST;
+}
+
 /* The failure domain of a node, below SIM_DOMAINS; -1 for SIM_CLIENT. */
 int sim_net_domain(const struct sim_net *net, int node);
 /* The option `zone` of a node; "" unless the layout has zones. */
@@ -119,6 +125,13 @@ static inline bool sim_net_has_archive_table(const struct sim_net *net)
 static inline bool sim_net_changes_replication(const struct sim_net *net)
 {
     return sim_seed_changes_replication(net->options->seed);
+}
+
+/* How long a participant is down before its replicas are replaced; 0 for never. Not for scripts. */
+static inline uint64_t sim_net_replace_dead_ms(const struct sim_net *net)
+{
+    const uint64_t choice = net->options->seed % 5;
+    return (sim_net_has_domains(net) ? choice != 0 : choice == 1) ? SIM_REPLACE_DEAD_MS : 0;
 }
 
 /* Whether this run restores tables. */

@@ -299,6 +299,37 @@ static void test_long_precommits(void **state)
     assert_true(checked > 0 && commits > 0 && wipes > 0 && moves > 0);
 }
 
+static bool has_all_domain_faults(const struct cluster_sim_result *sum)
+{
+    return sum->dead_domains > 0 && sum->domain_pauses > 0 && sum->slow_domains > 0 &&
+           sum->domain_cuts > 0 && sum->replaced_pairs > 0;
+}
+
+/* Runs seeds until each fault has occurred, and the kills have lasted long enough for repair. */
+static void test_domain_faults(void **state)
+{
+    (void)state;
+    struct cluster_sim_result sum = {0};
+    for (uint64_t seed = 1; seed <= 60 && !has_all_domain_faults(&sum); seed++) {
+        struct cluster_sim_options options = {.seed = seed,
+                                              .layout = {seed % 2 == 0 ? 12 : 9, SIM_ZONES},
+                                              .span_us = SPAN_US,
+                                              .operations = OPERATIONS,
+                                              .inject_faults = true,
+                                              .sick_node = true};
+        struct cluster_sim_result result;
+        cluster_sim_run(&options, &result);
+        if (result.failure[0] != '\0')
+            fail_msg("seed %lu: %s", seed, result.failure);
+        sum.dead_domains += result.dead_domains;
+        sum.domain_pauses += result.domain_pauses;
+        sum.slow_domains += result.slow_domains;
+        sum.domain_cuts += result.domain_cuts;
+        sum.replaced_pairs += result.replaced_pairs;
+    }
+    assert_true(has_all_domain_faults(&sum));
+}
+
 static void test_deterministic(void **state)
 {
     (void)state;
@@ -368,6 +399,7 @@ int main(void)
         cmocka_unit_test(test_exports_and_reservations),
         cmocka_unit_test(test_load_leases),
         cmocka_unit_test(test_long_precommits),
+        cmocka_unit_test(test_domain_faults),
         cmocka_unit_test(test_deterministic),
         cmocka_unit_test(test_mutants_detected),
     };

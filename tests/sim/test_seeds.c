@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Runs the cluster simulation for many seeds and prints statistics. SEEDS=1000 or SEEDS=501-700
- * selects them (default 30); OPERATIONS sets the client operations per seed (default 200). Exits
- * with 1 on a violation; replay it with SEEDS=n-n SIM_TRACE=1.
+ * selects them (default 30); OPERATIONS sets the client operations per seed (default 200). DOMAINS=1
+ * gives every seed three failure domains. Exits with 1 on a violation; replay it with SEEDS=n-n
+ * SIM_TRACE=1.
  *
  * Seeds run in batches in a child process, so that crashes and hangs are reported too. */
 #include <poll.h>
@@ -46,24 +47,36 @@ static unsigned operations(void)
     return text == NULL ? OPERATIONS_DEFAULT : (unsigned)strtoul(text, NULL, 10);
 }
 
+static struct sim_layout layout_of(uint64_t seed)
+{
+    const bool needs_domains = getenv("DOMAINS") != NULL;
+    uint64_t next = seed;
+    while (needs_domains && sim_seed_layout(next).domains == SIM_ONE_HOST)
+        next++;
+    return sim_seed_layout(next);
+}
+
 _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
 {
     for (uint64_t seed = first; seed <= last; seed++) {
+        const struct sim_layout layout = layout_of(seed);
         /* The moduli are independent of those that select other features. */
-        struct cluster_sim_options options = {.seed = seed,
-                                              .span_us = SPAN_US,
-                                              .operations = operations(),
-                                              .inject_faults = true,
-                                              .sick_node = seed % 47 % 8 == 3,
-                                              .steady_recovery = seed % 53 % 3 == 0,
-                                              .jobs = seed % 17 >= 12,
-                                              .exports = seed % 31 >= 23,
-                                              .reservations = seed % 37 >= 28,
-                                              .read_leases = seed % 19 >= 10,
-                                              .small_knobs = seed % 41 >= 14,
-                                              .load_leases = seed % 23 >= 17,
-                                              .long_precommits = seed % 59 % 3 == 1,
-                                              .short_archive = seed % 29 >= 20};
+        struct cluster_sim_options options = {
+            .seed = seed,
+            .layout = layout,
+            .span_us = SPAN_US,
+            .operations = operations(),
+            .inject_faults = true,
+            .sick_node = seed % 47 % (layout.domains == SIM_ONE_HOST ? 8 : 4) == 3,
+            .steady_recovery = seed % 53 % 3 == 0,
+            .jobs = seed % 17 >= 12,
+            .exports = seed % 31 >= 23,
+            .reservations = seed % 37 >= 28,
+            .read_leases = seed % 19 >= 10,
+            .small_knobs = seed % 41 >= 14,
+            .load_leases = seed % 23 >= 17,
+            .long_precommits = seed % 59 % 3 == 1,
+            .short_archive = seed % 29 >= 20};
         struct report report = {.seed = seed};
         cluster_sim_run(&options, &report.result);
         TG_CHECK(write(out, &report, sizeof report) == (ssize_t)sizeof report);
@@ -181,6 +194,11 @@ static void print_sum(const struct sum *sum, double seconds)
            all->statements);
     printf("progress: %lu lasting faults; %lu steady loads beside them or during repair\n",
            all->lasting_faults, all->steady_loads);
+    printf("domains: %lu killed (%lu for longer than replace_dead_ms), %lu paused, %lu slow, %lu "
+           "cuts; "
+           "%lu pairs of replicas killed (%lu replaced)\n",
+           all->domain_kills, all->dead_domains, all->domain_pauses, all->slow_domains,
+           all->domain_cuts, all->pair_kills, all->replaced_pairs);
     printf("precommits: %lu committed after the faults; the disks of %lu rowsets were counted\n",
            all->late_commits, all->checked_precommits);
     printf("row pipelines: %lu on the loop (%lu into several tablets), %lu on a worker\n",
