@@ -123,6 +123,15 @@ def wait_for_advice(c, text):
     )
 
 
+@pytest.mark.long
+def test_archive_begins_in_three_zones(cluster):
+    c = start_in_zones(cluster, "aabbcc", "archive_after_s=1", "balance=false")
+    c.create_table("t", "k INT", buckets=1)
+    c.load_ok("t", ROWS)
+    tide.wait_until("the archive exists", lambda: replicas_by_zone(c) == dict.fromkeys("abc", 2))
+    assert "reason=spread" not in c.leader().log()
+
+
 @pytest.mark.slow
 def test_repair_waits_for_a_zone(cluster):
     c = start_in_zones(cluster, "aabbcc", "replace_dead_after_s=8", "balance=false")

@@ -2,6 +2,7 @@
 /* Chooses a participant for each archive operation, and fails over to others. */
 #include "coordinator/leader/archive/rpc_archive.h"
 
+#include <limits.h>
 #include <stdlib.h>
 
 #include "coordinator/machine/state/archive_table.h"
@@ -169,26 +170,52 @@ static void on_created(struct consensus_request *request, int err,
     finish(op, op->err, slice_of(NULL, 0));
 }
 
+/* The cost of adding the participant to the archive's replicas, or UINT_MAX if it cannot have one. A
+ * participant that is down or full costs more than any that shares a zone or host with the others. */
+static unsigned replica_cost(const struct rpc_archive *archive,
+                             const struct command_archive_create *create,
+                             const struct participant_info *candidate)
+{
+    const struct participants *participants = &consensus_state(archive->consensus)->participants;
+    const uint64_t now_ms = clock_monotonic_ms(archive->clock);
+    const bool is_good = health_is_online(archive->health, candidate->node, now_ms) &&
+                         health_target_error(archive->health, candidate->node, now_ms) == NULL;
+    unsigned cost = is_good ? 0 : UINT8_MAX;
+
+    for (uint32_t i = 0; i < create->count; i++) {
+        if (create->nodes[i] == candidate->node)
+            return UINT_MAX;
+        cost +=
+            participants_closeness(participants_find(participants, create->nodes[i]), candidate);
+    }
+    return candidate->decommissioning ? UINT_MAX : cost;
+}
+
 /* Participants that are down or full get a replica if there are no others, rather than the archive
  * starting with fewer copies than the cluster can hold. */
 static void create_table(struct operation *op)
 {
-    const struct health *health = op->archive->health;
-    const struct state *state = consensus_state(op->archive->consensus);
+    const struct participants *participants =
+        &consensus_state(op->archive->consensus)->participants;
     struct command command = {.type = COMMAND_ARCHIVE_CREATE};
     struct command_archive_create *create = &command.archive_create;
-    uint64_t now_ms = clock_monotonic_ms(op->archive->clock);
 
-    for (int pass = 0; pass < 2; pass++)
-        for (uint32_t i = 0; i < state->participants.count && create->count < REPLICATION_MAX;
-             i++) {
-            node_id node = state->participants.list[i].node;
-            bool good = health_is_online(health, node, now_ms) &&
-                        health_target_error(health, node, now_ms) == NULL;
+    while (create->count < REPLICATION_MAX) {
+        unsigned least = UINT_MAX;
+        node_id best = 0;
 
-            if (!state->participants.list[i].decommissioning && good == (pass == 0))
-                create->nodes[create->count++] = node;
+        for (uint32_t i = 0; i < participants->count; i++) {
+            const unsigned cost = replica_cost(op->archive, create, &participants->list[i]);
+
+            if (cost < least) {
+                least = cost;
+                best = participants->list[i].node;
+            }
         }
+        if (best == 0)
+            break;
+        create->nodes[create->count++] = best;
+    }
     op->create = (struct consensus_request){.done = on_created, .data = op};
     consensus_propose(op->archive->consensus, &command, &op->create);
 }
