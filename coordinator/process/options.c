@@ -18,8 +18,8 @@ const struct config_option coordinator_option_table[] = {
     STRING(CONFIG_PATH, data_dir, "", "Data directory; created if its parent exists. Required.",
            "Node"),
     TEXT(zone, "",
-         "Rack or availability zone of this node. It sends small requests to the participants of "
-         "this zone, and the status warns if one zone has too many coordinators.",
+         "Rack or availability zone of this node. Reads, statements and small loads prefer the "
+         "zone's participants, and the status warns if one zone has half of the voters or more.",
          NULL),
     LOG_ROWS,
     BYTES(memory_bytes, 0, 1024 * GIB, "0",
@@ -90,7 +90,8 @@ const struct config_option coordinator_option_table[] = {
 
     NUMBER(replace_dead_after_s, 0, 31536000, "600",
            "Seconds without a heartbeat before a participant's replicas are rebuilt on other "
-           "nodes; at most 30 for a tablet without a quorum. 0 disables replacement.",
+           "nodes; 0 disables replacement. Repair begins after 30 seconds for a tablet without a "
+           "quorum, and waits for a whole zone or host unless there is a spare one.",
            NULL),
     FLAG(balance, "true",
          "Move replicas to even out the disk usage and replica counts of participants.", NULL),

@@ -9,7 +9,6 @@
  * transaction or job, {participant} for the participant ("ID" if there are several), and {replicas} for the
  * highest possible replication_num. {buckets} gives the flags of a rebucketing, and {txn} the flag
  * that selects the first transaction, or all if that has no id.
- * {shared_zone} is the zone of several participants, and may only follow {?shared_zone}.
  * Each user of this list defines PROBLEM and includes the file, which therefore
  * has no guard.
  *
@@ -22,7 +21,10 @@
  *     {?replaceable}            running participants have all rows of the problem's participants
  *     {?gone_and_replaceable}   they are both gone and replaceable
  *     {?irreplaceable}          one of them may have rows that no running participant has
- *     {?awaited}                repair waits for zones or hosts, which {awaited} names */
+ *     {?awaited}                repair waits for zones or hosts, which {awaited} names
+ *     {?shared_zone}            the problem has several participants, all in the zone {shared_zone}
+ *
+ * {awaited} and {shared_zone} may only follow their conditions. */
 #ifndef PROBLEM
 #define PROBLEM(...)
 #endif
@@ -102,19 +104,19 @@ PROBLEM(coordinator_down, WARNING, 0, "TidegateNodeDown",
     "runbook.md#coordinator-down")
 PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
     "These participants do not respond.",
-    "Check their hosts and logs. Start those that have stopped, and restart any that hang. {?awaited}Repair waits for {awaited} to return, because nothing can take its place. To give it up for good, and rebuild its replicas on the other participants, run `tidegate node decommission ID` for each of its participants. {?irreplaceable}Keep their data directories: some of their rows are on no running participant, and could otherwise come only from a backup. {?replaceable}Other participants have all their data, so a lost or corrupt directory can be replaced. {?gone_and_replaceable}If a host is gone for good, add a participant in its place. Then drop the old one, whose directory can never be used again: `tidegate node drop {participant}`",
+    "Check their hosts and logs. Start those that have stopped, and restart any that hang. {?awaited}Repair waits for {awaited} to return, because there is no spare zone or host. If a zone or host is gone for good, check that the other participants have room for its replicas, and then run `tidegate node decommission ID` for each of its participants. {?irreplaceable}Keep their data directories: some of their rows are on no running participant, and could otherwise come only from a backup. {?replaceable}Other participants have all their data, so a lost or corrupt directory can be replaced. {?gone_and_replaceable}If a host is gone for good, add a participant in its place. Then drop the old one, whose directory can never be used again: `tidegate node drop {participant}`",
     "runbook.md#participant-down")
 PROBLEM(disk_stalled, WARNING, 0, "TidegateDiskStalled",
     "Syncs of these nodes hang. Requests avoid them wherever the other nodes have a quorum.",
-    "{?shared_zone}The participants are all in zone \"{shared_zone}\", so begin with what they share. {?}Check their disks and kernel logs. They are used again when their disks respond.",
+    "{?shared_zone}The listed participants are all in zone \"{shared_zone}\", so first check what they share, such as storage or an uplink. {?}Check their disks and kernel logs. They are used again when their disks respond.",
     "runbook.md#slow-node")
 PROBLEM(link_down, WARNING, 0, "TidegateLinkDown",
     "These nodes run, but have no connection to some other node. Requests avoid them wherever the other nodes have a quorum.",
-    "{?shared_zone}The participants are all in zone \"{shared_zone}\", so begin with what they share. {?}Check the firewalls and routes between the nodes; the fault may be at either end of the link.",
+    "{?shared_zone}The listed participants are all in zone \"{shared_zone}\", so first check what they share, such as storage or an uplink. {?}Check the firewalls and routes between the nodes; the fault may be at either end of the link.",
     "runbook.md#slow-node")
 PROBLEM(node_slow, WARNING, 0, "TidegateNodeSlow",
     "These nodes are much slower than the others, lose packets or keep pausing. Requests avoid them wherever the other nodes have a quorum.",
-    "{?shared_zone}The participants are all in zone \"{shared_zone}\", so begin with what they share. {?}Check their disks, network and CPU. They are used again when they recover. For the details: `tidegate node list` or `tidegate coordinator list`",
+    "{?shared_zone}The listed participants are all in zone \"{shared_zone}\", so first check what they share, such as storage or an uplink. {?}Check their disks, network and CPU. They are used again when they recover. For the details: `tidegate node list` or `tidegate coordinator list`",
     "runbook.md#slow-node")
 PROBLEM(disk_full, WARNING, 0, "TidegateDiskFilling",
     "These nodes have less than disk_reserve_bytes free. A participant then stores no loads, and a coordinator does not lead.",
@@ -142,7 +144,7 @@ PROBLEM(tables_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(repair_lacks_space, WARNING, 0, "",
     "Replicas cannot be replaced or added, because these participants have no room for them. Repair fills a disk to 85%, or to 90% for a tablet without a quorum.",
-    "Add disk space or participants, or free some space as the runbook describes. Repair then continues by itself.",
+    "Enlarge their disks, add participants, or free some space. Repair then continues by itself.",
     "runbook.md#disk-full")
 PROBLEM(recycle_bin_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these dropped tables have too few usable replicas, which can hold up a decommission.",
@@ -158,7 +160,7 @@ PROBLEM(single_replica, WARNING, 0, "",
     "operations.md#change-the-number-of-replicas")
 PROBLEM(zone_loss_stops_loads, WARNING, 0, "TidegateZoneLossStopsLoads",
     "The nodes have zones, but the loss of one zone would stop loads, or might because a node has no zone.",
-    "{?no_zone}Set the option zone on each node that has none, and restart it. {?critical_zone}Without the coordinators in the critical zone, the others are no majority. Run coordinators in three zones, with fewer than half in each: `tidegate coordinator list` shows their zones. {?tables}These tables need three replicas in three zones, and the default write_quorum. Replicas move by themselves once each zone has a running participant with free space: `tidegate node list` shows the zones.",
+    "{?no_zone}Set the option zone on each node that has none, and restart it. {?critical_zone}Losing the zone of a coordinator that is marked critical_zone would leave no majority. Run coordinators in three zones, with fewer than half in each: `tidegate coordinator list` shows their zones. {?tables}These tables need three replicas in three zones, and the default write_quorum. Replicas move by themselves once each zone has a running participant with free space: `tidegate node list` shows the zones.",
     "monitoring.md#tidegatezonelossstopsloads")
 PROBLEM(replicas_differed, WARNING, ALARM_MISMATCH, "TidegateReplicasDiffer",
     "Replicas of a tablet returned different rows in the last six hours. That means a bug or faulty memory.",
