@@ -166,7 +166,8 @@ def test_repair_waits_for_a_zone(cluster):
     fetched = {}
     for tablet, size in re.findall(r"cloned tablet=(\d+) .* bytes=(\d+)", leader.log(offset)):
         fetched[int(tablet)] = fetched.get(int(tablet), 0) + int(size)
-    assert all(fetched[tablet] < 10_000 for tablet in sorted(fetched)[:4])  # those of `kept`
+    assert len(fetched) == 12  # all tablets; those of `kept` have the lowest ids
+    assert all(fetched[tablet] < 10_000 for tablet in sorted(fetched)[:4])
     assert sum(node.log().count("snapshot_installed") for node in zone) == 4  # those of `cleaned`
     for node in c.participants[:4]:
         node.kill()
