@@ -264,7 +264,8 @@ void leader_client_suspect_own_links(struct leader_client *c)
         record_witness(c, 0, 0);
 }
 
-/* A coordinator in the domain may still name a leader, and another term would restart the wait. */
+/* Keeps the witnessed leader and term. A coordinator in the domain may still report them, and each change
+ * of the term would restart the wait after which this node counts as cut off. */
 void leader_client_suspect_own_domain(struct leader_client *c)
 {
     if (c->discovering && 2 * count_contacts(c) <= c->peer_count)

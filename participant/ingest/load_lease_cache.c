@@ -68,8 +68,8 @@ static struct leased_table *find(struct load_lease_cache *cache, const char *db,
     return NULL;
 }
 
-/* Every table keeps its entry for a second, or none would count far enough. Only one with enough loads
- * for a lease keeps it longer, so that many tables with a load now and then do not fill the cache. */
+/* Whether the entry must not be replaced. A table needs it for a second, to count its loads. Only one with
+ * enough loads for a lease keeps it longer, so that many tables with rare loads do not fill the cache. */
 static bool is_in_use(const struct leased_table *t, uint64_t now_ms)
 {
     if (t->cache == NULL)

@@ -187,8 +187,8 @@ static bool awaits_responses(const struct progress *progress)
     return false;
 }
 
-/* When the last link outside the link's domain sealed. Returns 0 while one of them is busy, or unless two
- * other domains have sealed. Requires the lock. */
+/* When the last link outside the link's domain sealed. Returns 0 while one of them awaits a response,
+ * or unless links of two other domains have sealed. Requires the lock. */
 static uint64_t sealed_outside_us(const struct progress *progress, const struct link *link)
 {
     const struct link *last = NULL;

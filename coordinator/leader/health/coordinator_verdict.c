@@ -71,8 +71,8 @@ static bool is_local_to(const struct far_ends *ends, const struct link_report *l
     return end != NULL && strcmp(end->zone, near->zone) == 0;
 }
 
-/* A link inside a zone is shorter than one from another zone, and is spared the faults of the zone's uplink.
- * That it is the better of the two therefore says nothing about the coordinators, unless the other is down. */
+/* Counts the links in which `coordinator` is worse than `other`. A link within a zone is shorter than one from
+ * another zone, and avoids the zone's uplink. So beside such a link, one from outside is worse only if down. */
 static struct deficit deficit_of(const struct far_ends *ends, const struct peer_status *coordinator,
                                  const struct peer_status *other)
 {

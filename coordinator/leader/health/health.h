@@ -97,7 +97,7 @@ struct log_reports {
 
 /* Why replicas are not being replaced. The sets hold indexes of participants.list. */
 struct repair_waits {
-    struct node_set awaited;       /* their whole zone or host is down, and no other can stand in */
+    struct node_set awaited;       /* their whole zone or host is down, and there is no spare one */
     struct node_set without_space; /* a replica would go to one of them if it had room */
 };
 
@@ -148,7 +148,7 @@ void health_record_error(struct health *health, node_id node, int err);
 bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms);
 /* True if the node has a lease and probes reach it. This is the status shown to operators. */
 bool health_is_online(const struct health *health, node_id node, uint64_t now_ms);
-/* The participants that answer the pings of one that sends heartbeats, by their index. */
+/* The participants that another one reaches, according to a recent heartbeat, by their index. */
 struct node_set health_pinged(const struct health *health, const struct participants *participants,
                               uint64_t now_ms);
 /* True if the node is online, and no connection to it has failed since its last heartbeat. */

@@ -129,8 +129,8 @@ uint64_t health_round_trip_us(const struct health *health, node_id node)
     return latency_median(times, count);
 }
 
-/* Whether requests can avoid a lagging node and all others that lag, without gathering at a few: these are fewer
- * than half of the nodes, or all in its failure domain. */
+/* Whether the nodes that lag are fewer than half, or all in the failure domain of `node`. Otherwise avoiding
+ * them would send all requests to a few nodes. */
 static bool lags_with_few(const struct health *health, node_id node)
 {
     const struct health_speed *own = health_speed(health, node);

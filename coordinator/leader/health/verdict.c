@@ -4,8 +4,8 @@
  * falls otherwise. At VERDICT_SCORE_MS the node is slow. Verdicts are kept only in memory, and a
  * wrong one costs no quorum: loads wait for a slow replica if they need it.
  *
- * The nodes of a failure domain can share a fault, so they do not excuse each other, and a whole domain
- * can be slow. Scores and verdicts still belong to single nodes. */
+ * The nodes of a failure domain can share a fault, so each is also compared with only the nodes outside
+ * its domain, and a whole domain can be slow. Scores and verdicts still belong to single nodes. */
 #include "coordinator/leader/health/verdict.h"
 
 #include <stdlib.h>
@@ -47,7 +47,7 @@ struct cluster {
     const struct verdict_input *nodes;
     uint32_t count;
     uint8_t domains[NODES_MAX]; /* of the nodes; see find_domains */
-    bool has_three_domains;     /* or more, according to the input */
+    bool has_three_domains;     /* or more, before find_domains splits one */
 };
 
 /* The nodes that can be compared. Those of a domain are adjacent. */
@@ -61,7 +61,7 @@ struct round {
         uint32_t first, size;
     } domains[NODES_MAX];
     int32_t weights[NODES_MAX][SLOW_CAUSES];
-    struct node_set tied; /* by place: the other end of a link is blamed as much */
+    struct node_set tied; /* by `places`: blamed as much as the other end of a bad link */
 };
 
 const char *verdict_name(enum slow_cause cause)
@@ -142,11 +142,11 @@ static bool is_minority(const struct cluster *c, const struct node_set *set)
 struct bad_links {
     struct node_set peers[NODES_MAX];
     int counts[NODES_MAX];
-    bool stands_out[NODES_MAX]; /* the node has far more of them than is usual in its domain */
-    /* By domain. */
-    int reach[NODES_MAX]; /* the domains to which they lead, from nodes that do not stand out */
-    int suspicion
-        [NODES_MAX]; /* from verdicts and from the leader's pings, as a mean of its nodes */
+    bool stands_out[NODES_MAX]; /* the node has at least twice the median count of its domain */
+    /* By domain: the number of domains to which it has bad links, between nodes that do not stand out. */
+    int reach[NODES_MAX];
+    /* By domain: the mean weight of its nodes' verdicts and of the leader's pings to them. */
+    int suspicion[NODES_MAX];
 };
 
 static uint64_t link_time(const struct round *r, enum slow_cause cause, uint32_t i, uint32_t j)
@@ -158,7 +158,7 @@ static uint64_t link_time(const struct round *r, enum slow_cause cause, uint32_t
                                    : MAX(a->round_trip_us, b->round_trip_us);
 }
 
-/* Not the median, since a minority of the nodes can have most of the links. Sorts the times. */
+/* Sorts the times. The median would not do, since a minority of the nodes can have most of the links. */
 static uint64_t lower_quartile(uint64_t *times, size_t count)
 {
     qsort(times, count, sizeof *times, compare_u64);
@@ -176,8 +176,8 @@ static uint64_t time_between(const struct round *r, enum slow_cause cause, const
     return lower_quartile(times, count);
 }
 
-/* Each pair of domains counts once, whatever their sizes. Links inside a domain are shorter than the others, so
- * they serve only to show that the links between the only two domains are down. */
+/* The time with which each link is compared. Each pair of domains counts once, whatever their sizes. Links
+ * inside a domain are shorter, so they are left out, except to notice a cut between the only two domains. */
 static uint64_t usual_link_time(const struct round *r, enum slow_cause cause)
 {
     uint64_t times[NODES_MAX * SAMPLED_LINKS] = {0};
@@ -265,11 +265,11 @@ static int blame_link(const struct round *r, const struct bad_links *bad, enum s
                       uint32_t i, uint32_t j)
 {
     const uint8_t a = r->domain_of[i], b = r->domain_of[j];
-    const bool joins_groups = a != b && r->domains[a].size + r->domains[b].size > 2;
+    const bool joins_domains = a != b && r->domains[a].size + r->domains[b].size > 2;
 
-    if (joins_groups && !bad->stands_out[i] && !bad->stands_out[j])
+    if (joins_domains && !bad->stands_out[i] && !bad->stands_out[j])
         return blame_domains(r, bad, a, b);
-    if (joins_groups && cause == SLOW_PAUSES &&
+    if (joins_domains && cause == SLOW_PAUSES &&
         shares_verdict(r, bad, cause, i) != shares_verdict(r, bad, cause, j))
         return shares_verdict(r, bad, cause, i) ? 1 : -1;
     return 2 * (bad->counts[i] - bad->counts[j]) + is_slow(r, i) - is_slow(r, j);
@@ -325,7 +325,8 @@ static uint64_t worst_outside(const struct others *others)
     return (others->outside.count > 0 ? &others->outside : &others->all)->worst_us[0];
 }
 
-/* With two domains, a busy tablet has two replicas in one of them, so its third must excuse them. */
+/* The disk time with which a node is compared. With two domains, a heavily loaded tablet has two replicas in
+ * one and a single replica outside, so even the worst time outside counts as usual. */
 static uint64_t usual_disk_time(const struct round *r, const struct others *disks)
 {
     const bool ignores_worst = r->cluster->has_three_domains && disks->outside.count > 0;
@@ -334,7 +335,8 @@ static uint64_t usual_disk_time(const struct round *r, const struct others *disk
                ignores_worst ? latency_group_usual(&disks->outside) : worst_outside(disks));
 }
 
-/* The leader is close to its own domain, so only a third domain shows that another is too far. */
+/* The round trip from the leader with which a node is compared. The leader is close to its own domain, so
+ * only a third domain can show that another is unusually far. */
 static uint64_t usual_probe_time(const struct round *r, const struct others *probes)
 {
     return MIN(latency_group_usual(&probes->all),
@@ -506,8 +508,8 @@ static void review(struct node_verdict *v)
         v->cause = cause;
 }
 
-/* Gives a node its verdict, if the slow nodes remain a minority. Nodes that seem to have recovered make room
- * for it. Returns whether it did. */
+/* Gives a node its verdict, if the slow nodes remain a minority. To that end, it may end the verdicts
+ * of nodes that seem to have recovered. Returns whether the node got its verdict. */
 static bool give_verdict(const struct cluster *c, uint32_t index, enum slow_cause cause)
 {
     struct node_verdict *v = c->nodes[index].verdict;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whether the loss of one zone would stop loads. No I/O.
  *
- * The result follows from where the nodes and replicas are, not from which of them run or lag. A
- * restart therefore does not change it. */
+ * The result follows from where the nodes and replicas are, not from which of them run or lag.
+ * However, the zone of another coordinator is unknown until it has responded once. */
 #ifndef TG_COORDINATOR_LEADER_HEALTH_ZONE_RISK_H
 #define TG_COORDINATOR_LEADER_HEALTH_ZONE_RISK_H
 
@@ -15,7 +15,7 @@
 struct zone_risk {
     const struct participants *participants;
     bool uses_zones; /* the nodes differ in their option `zone`, which may be unset */
-    /* These nodes may be in any zone. */
+    /* These nodes could share a zone with any other. */
     struct node_set participants_without_zone;
     uint32_t coordinators_without_zone;
     uint32_t critical_voters; /* the voters outside their zone are no majority */

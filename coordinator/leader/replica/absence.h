@@ -2,7 +2,8 @@
 /* Judges the absence of participants for the move planner. Pure.
  *
  * A participant has up to two groups of neighbours: the others in its failure domain, and those on
- * its host. A group fails and returns together, although some seconds apart. */
+ * its host. If a whole group is down too, the participant will probably return with it, although some
+ * seconds earlier or later. Its replicas must not be replaced during those seconds. */
 #ifndef TG_COORDINATOR_LEADER_REPLICA_ABSENCE_H
 #define TG_COORDINATOR_LEADER_REPLICA_ABSENCE_H
 
@@ -21,7 +22,8 @@ struct absences {
      * replace_dead_ms if other participants still reach it, or if it has yet to start with the
      * rest of the cluster. */
     bool missing[NODES_MAX];
-    /* It has been online for ABSENCE_URGENT_MS, so the leader itself was not cut off meanwhile. */
+    /* It has been online for ABSENCE_URGENT_MS. So if others are missing, the cause is not that the
+     * leader was cut off. */
     bool steady[NODES_MAX];
     bool has_missing;
 };

@@ -290,8 +290,7 @@ static bool has_too_few(const struct tablet *tablet)
     return count_of(tablet_all(tablet)) < tablet_write_quorum(tablet);
 }
 
-/* Whether the tablet's loads have failed for a while, and repairing the replicas that it has cannot
- * change that. */
+/* Whether the tablet needs a new replica to have a write quorum, and has a healthy one to copy. */
 static bool is_urgent(const struct plan *p, const struct tablet *tablet)
 {
     if (!p->absences.has_missing && !has_too_few(tablet))
@@ -410,8 +409,8 @@ static bool is_needed_online(const struct plan *p, const struct tablet *tablet, 
            move_healthy_needed(p->state, tablet, slot);
 }
 
-/* The healthy replicas that must remain. A lagging one that can be repaired gets its chance while the
- * tablet has too few, although the log would let it go. */
+/* The healthy replicas that must remain if the one in this slot is removed. For a replica that can be
+ * repaired, that is the full number, although REPLICA_REMOVE may accept fewer. */
 static unsigned healthy_wanted(const struct plan *p, const struct tablet *tablet, unsigned slot)
 {
     const unsigned needed = move_healthy_needed(p->state, tablet, slot);
@@ -545,8 +544,8 @@ static bool has_room(const struct plan *p, const struct copy *copy, int index, u
            100 * (used + (double)copy->bytes + (double)other_bytes) <= percent * disk;
 }
 
-/* Whether the copy to this target must wait for others. A copy that is partly done counts twice towards
- * the space, so the incoming bytes are a reason to wait, and none to choose a worse place. */
+/* Whether the copy to this target must wait for others. The incoming bytes are an overestimate, since
+ * the copied part also shows in free_bytes. So they only delay a copy, and rule out no target. */
 static bool must_wait(const struct plan *p, const struct copy *copy, int target)
 {
     const uint32_t factor = copy->is_urgent ? 2 : 1;
@@ -1072,7 +1071,7 @@ static bool begin_next_pass(struct plan *p)
     s->any_pair = s->uneven && !s->any_pair;
     s->uneven = false;
     if (s->pass == PASS_COUNT && !p->absences.has_missing && !s->has_too_few)
-        s->pass = PASS_URGENT; /* which would find nothing */
+        s->pass = PASS_URGENT; /* skips that pass, which would find nothing */
     return s->any_pair || s->pass++ != (p->options->balance ? PASS_TOTALS : PASS_GROW);
 }
 

@@ -33,7 +33,7 @@ enum {
     MOVE_COST_BYTES = 4 << 20,
     MOVE_COST_MAX = 64,
     MOVES_PER_NODE = 256,
-    /* Each plan visits all joining replicas. Only small ones can reach this number. */
+    /* Joining replicas in the cluster; each plan visits them all. Only small ones reach it. */
     MOVE_JOINING_MAX = NODES_MAX * MOVES_PER_NODE / MOVE_COST_MAX,
     MOVE_STEPS_MAX = REPLICA_STEPS_MAX, /* per plan */
     /* A table's change of replication pauses while so many tablets wait with a surplus replica,

@@ -90,7 +90,7 @@ static const struct backend *choose(struct backend_list *list, struct backend_wa
                                   list->link->dispatch->zone, *turn);
     if (at < 0)
         return NULL;
-    /* Retries would otherwise all start at the participant of the table's latest load. */
+    /* A choice by table takes no turn, or all retries would start after that table's participant. */
     if (request->policy != BACKEND_BY_TABLE || request->failed != 0)
         *turn = (uint32_t)at + 1;
     if (routed != NULL)
