@@ -499,14 +499,16 @@ static bool nothing_sent(const struct client *client, int err)
     return (err == TG_UNREACHABLE || err == TG_TIMEOUT) && !client->request.connected;
 }
 
-/* Whether the response is that of a starting node, which has not looked at the request. Only the
- * header tells, because the status of a _stream_load is 200. */
-static bool is_starting(const struct request *request)
+/* Whether the node has not looked at the request, because it is starting or cannot check the user.
+ * Only a header tells, because the status of a _stream_load is 200. */
+static bool is_unready(const struct request *request)
 {
     char value[8];
 
     return !request->source_used &&
-           http_reply_header(request->reply, "X-Tidegate-Starting", value, sizeof value) == 0;
+           (http_reply_header(request->reply, "X-Tidegate-Starting", value, sizeof value) == 0 ||
+            http_reply_header(request->reply, "X-Tidegate-No-Leader-Contact", value,
+                              sizeof value) == 0);
 }
 
 static int transfer_to_any(struct client *client, const char *target)
@@ -516,7 +518,7 @@ static int transfer_to_any(struct client *client, const char *target)
         client->request.https = client->https[client->current];
         client->request.err = 0;
         int err = transfer(client, target);
-        if (err == 0 && is_starting(&client->request) && tried < client->address_count) {
+        if (err == 0 && is_unready(&client->request) && tried < client->address_count) {
             client->current = (client->current + 1) % client->address_count;
             continue;
         }

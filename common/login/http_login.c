@@ -218,7 +218,11 @@ void http_login_refuse(struct http_exchange *exchange, int err, const char *mess
                status);
     json_append_cstr(&body, message);
     buf_append_str(&body, ",\"count\":0}");
-    http_exchange_respond(exchange, status, "application/json;charset=utf-8",
-                          err == TG_LIMIT ? retry : NULL, body.data, body.len);
+    /* A node without a current copy of the users tells the client to try another. */
+    const char *headers = err == TG_LIMIT   ? retry
+                          : err == TG_STALE ? "X-Tidegate-No-Leader-Contact: true\r\n"
+                                            : NULL;
+    http_exchange_respond(exchange, status, "application/json;charset=utf-8", headers, body.data,
+                          body.len);
     buf_close(&body);
 }

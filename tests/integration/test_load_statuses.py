@@ -135,6 +135,24 @@ def test_participant_that_cannot_reach_the_coordinators(cluster):
     assert_refused(post(participant, STREAM_LOAD), plain.json()["data"])
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("flags", [[], ["--raw"]])
+def test_command_leaves_a_node_that_cannot_check_its_user(cluster, tmp_path, flags):
+    c, other = start(cluster, coordinators=3), start(cluster)
+    for node in c.coordinators[1:]:
+        node.kill()
+    stale = c.coordinators[0].http
+    wait_until(
+        "its copy of the users has expired",
+        lambda: (
+            "could not check user" in tide.request(stale, "GET", "/api/status", auth=LOADER).text()
+        ),
+    )
+    (tmp_path / "rows").write_text("7\n" if flags else "k\n7\n")
+    load_with_command(other, [stale, other.address()], tmp_path / "rows", *flags)
+    assert other.scan("t") == [["7"]]
+
+
 # ---- through nginx, which `make test` does not install ----
 
 
