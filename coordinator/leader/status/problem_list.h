@@ -104,7 +104,7 @@ PROBLEM(coordinator_down, WARNING, 0, "TidegateNodeDown",
     "runbook.md#coordinator-down")
 PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
     "These participants do not respond.",
-    "Check their hosts and logs. Start those that have stopped, and restart any that hang. {?awaited}Repair waits for {awaited} to return, because there is no spare zone or host. If a zone or host is gone for good, check that the other participants have room for its replicas, and then run `tidegate node decommission ID` for each of its participants. {?irreplaceable}Keep their data directories: some of their rows are on no running participant, and could otherwise come only from a backup. {?replaceable}Other participants have all their data, so a lost or corrupt directory can be replaced. {?gone_and_replaceable}If a host is gone for good, add a participant in its place. Then drop the old one, whose directory can never be used again: `tidegate node drop {participant}`",
+    "Check their hosts and logs. Start those that have stopped, and restart any that hang. {?awaited}Repair waits for {awaited} to return, because there is no spare zone or host. If a zone is gone for good, add participants in a new zone. Or check that the other participants have room for its replicas, and run `tidegate node decommission ID` for each of its participants. Then drop them; see \"Zone down\" in the runbook. {?irreplaceable}Keep their data directories: some of their rows are on no running participant, and could otherwise come only from a backup. {?replaceable}Other participants have all their data, so a lost or corrupt directory can be replaced. {?gone_and_replaceable}If a host is gone for good, add a participant in its place. Then drop the old one, whose directory can never be used again: `tidegate node drop {participant}`",
     "runbook.md#participant-down")
 PROBLEM(disk_stalled, WARNING, 0, "TidegateDiskStalled",
     "Syncs of these nodes hang. Requests avoid them wherever the other nodes have a quorum.",
@@ -140,7 +140,7 @@ PROBLEM(clock_skew, WARNING, 0, "",
     "runbook.md#coordinator-down")
 PROBLEM(tables_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these tables have fewer usable replicas than replication_num.",
-    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?}Repair is automatic if there are enough participants. To follow it: `tidegate node list`",
+    "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?awaited}Repair waits for {awaited} to return. {?}Repair is automatic if there are enough participants. To follow it: `tidegate node list`",
     "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(repair_lacks_space, WARNING, 0, "",
     "Replicas cannot be replaced or added, because these participants have no room for them. Repair fills a disk to 85%, or to 90% for a tablet without a quorum.",
