@@ -290,15 +290,20 @@ static bool has_too_few(const struct tablet *tablet)
     return count_of(tablet_all(tablet)) < tablet_write_quorum(tablet);
 }
 
+/* The slots that a quorum can count on, at least once their replicas are repaired. */
+static unsigned slots_usable(const struct plan *p, const struct tablet *tablet)
+{
+    const unsigned missing = slots_on(p, tablet, p->absences.missing);
+
+    return tablet_all(tablet) & ~(missing | slots_leaving(p, tablet, MOVE_UNREPAIRABLE));
+}
+
 /* Whether the tablet needs a new replica to have a write quorum, and has a healthy one to copy. */
 static bool is_urgent(const struct plan *p, const struct tablet *tablet)
 {
     if (!p->absences.has_missing && !has_too_few(tablet))
         return false;
-    const unsigned lost =
-        slots_on(p, tablet, p->absences.missing) | slots_leaving(p, tablet, MOVE_UNREPAIRABLE);
-
-    return count_of(tablet_all(tablet) & ~lost) < tablet_write_quorum(tablet) &&
+    return count_of(slots_usable(p, tablet)) < tablet_write_quorum(tablet) &&
            (tablet_healthy(tablet) & slots_on(p, tablet, p->absences.steady)) != 0;
 }
 
@@ -397,7 +402,8 @@ static int choose_victim(struct plan *p, const struct tablet *tablet, unsigned a
 }
 
 /* The log counts a replica as healthy although its participant may never return. So one that is online
- * stays while the others that are online have no majority, unless it cannot be repaired. */
+ * stays while the others that are online have no majority, unless it cannot be repaired. It also stays
+ * if the tablet would be urgent without it, because the next plan would add it again. */
 static bool is_needed_online(const struct plan *p, const struct tablet *tablet, unsigned slot)
 {
     const struct replica *replica = &tablet->replicas[slot];
@@ -405,6 +411,9 @@ static bool is_needed_online(const struct plan *p, const struct tablet *tablet, 
 
     if ((online >> slot & 1) == 0 || (replica->lagging && reason_to_leave(p, replica) != 0))
         return false;
+    const unsigned usable = slots_usable(p, tablet);
+    if ((usable >> slot & 1) != 0 && count_of(usable) <= tablet_write_quorum(tablet))
+        return true;
     return 2 * count_of(online & tablet_healthy(tablet) & ~(1u << slot)) <=
            move_healthy_needed(p->state, tablet, slot);
 }

@@ -357,6 +357,21 @@ static void test_two_zones_keep_their_replicas(void **state)
     assert_int_equal(replicas_among(f, 9, 12), BUCKETS);
 }
 
+static void test_write_all_keeps_the_replica_that_restored_its_quorum(void **state)
+{
+    struct fixture *f = *state;
+    const struct state_builder_table definition = {
+        .db = "d", .table = "t", .buckets = 1, .replication = 3, .write_all = true};
+
+    assert_int_equal(state_builder_table(&f->b, &definition), 0);
+    set_down(f, 1, 4, true);
+    assert_int_equal(run_for(f, 2 * REPLACE_MS), 1);
+    assert_int_equal(__builtin_popcount(running_slots(f, first_tablet(f, "t"))), 3);
+    set_down(f, 1, 4, false);
+    assert_int_equal(run_for(f, 10000), 1);
+    assert_int_equal(replicas_among(f, 1, 4), 1);
+}
+
 static void test_starting_cluster_is_not_urgent(void **state)
 {
     struct fixture *f = *state;
@@ -632,6 +647,7 @@ int main(void)
         TEST(test_urgency_follows_the_option),
         TEST(test_short_loss_of_the_quorum_does_not_end_the_wait),
         TEST(test_two_zones_keep_their_replicas),
+        TEST(test_write_all_keeps_the_replica_that_restored_its_quorum),
         TEST(test_starting_cluster_is_not_urgent),
         TEST(test_leader_that_was_cut_off_is_not_urgent),
         TEST(test_nodes_that_others_reach_are_not_missing),
