@@ -290,12 +290,14 @@ static bool has_too_few(const struct tablet *tablet)
     return count_of(tablet_all(tablet)) < tablet_write_quorum(tablet);
 }
 
-/* The slots that a quorum can count on, at least once their replicas are repaired. */
+/* The slots that a quorum can count on, at least once their replicas are repaired. A full disk alone is
+ * no reason for a copy, so it counts only beside a missing participant. */
 static unsigned slots_usable(const struct plan *p, const struct tablet *tablet)
 {
     const unsigned missing = slots_on(p, tablet, p->absences.missing);
+    const unsigned full = missing != 0 ? slots_on(p, tablet, p->full) : 0;
 
-    return tablet_all(tablet) & ~(missing | slots_leaving(p, tablet, MOVE_UNREPAIRABLE));
+    return tablet_all(tablet) & ~(missing | full | slots_leaving(p, tablet, MOVE_UNREPAIRABLE));
 }
 
 /* Whether the tablet needs a new replica to have a write quorum, and has a healthy one to copy. */
@@ -611,8 +613,8 @@ static int target_cost(const struct plan *p, const struct spread *staying, int i
 static int choose_target(const struct plan *p, const struct copy *copy, enum move_reason reason)
 {
     const struct tablet *tablet = copy->tablet;
-    const unsigned missing = copy->is_urgent ? slots_on(p, tablet, p->absences.missing) : 0;
-    const struct spread spread = spread_of(p, tablet, slots_leaving(p, tablet, 0) & ~missing);
+    const unsigned slots = copy->is_urgent ? slots_usable(p, tablet) : tablet_all(tablet);
+    const struct spread spread = spread_of(p, tablet, slots & slots_leaving(p, tablet, 0));
     int lowest = INT_MAX, best = -1;
 
     p->planner->visits += p->state->participants.count / NODES_PER_VISIT;

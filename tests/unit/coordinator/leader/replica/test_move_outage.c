@@ -372,6 +372,20 @@ static void test_write_all_keeps_the_replica_that_restored_its_quorum(void **sta
     assert_int_equal(replicas_among(f, 1, 4), 1);
 }
 
+static void test_full_disk_ends_the_wait(void **state)
+{
+    struct fixture *f = *state;
+
+    table(f, "t", BUCKETS, 3);
+    set_down(f, 1, 4, true);
+    advance(f, DAY_MS, 0);
+    f->full = 5;
+    run_for(f, REPLACE_MS);
+    assert_int_equal(f->copies, BUCKETS / 4);
+    assert_int_equal(replicas_among(f, 6, 12), 2 * BUCKETS);
+    assert_int_equal(replicas_among(f, 1, 4), BUCKETS);
+}
+
 static void test_starting_cluster_is_not_urgent(void **state)
 {
     struct fixture *f = *state;
@@ -648,6 +662,7 @@ int main(void)
         TEST(test_short_loss_of_the_quorum_does_not_end_the_wait),
         TEST(test_two_zones_keep_their_replicas),
         TEST(test_write_all_keeps_the_replica_that_restored_its_quorum),
+        TEST(test_full_disk_ends_the_wait),
         TEST(test_starting_cluster_is_not_urgent),
         TEST(test_leader_that_was_cut_off_is_not_urgent),
         TEST(test_nodes_that_others_reach_are_not_missing),
