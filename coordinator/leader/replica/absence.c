@@ -71,7 +71,9 @@ void absences_judge(struct absences *absences, const struct participants *partic
     for (uint32_t i = 0; i < participants->count && replace_dead_ms > 0; i++) {
         const node_id node = participants->list[i].node;
         const struct health_node *seen = health_find(health, node);
-        const uint64_t silent_ms = health_heartbeat_age_ms(health, node, now_ms);
+        const uint64_t absent_ms = seen != NULL && seen->unreachable
+                                       ? now_ms - seen->reached_ms
+                                       : health_heartbeat_age_ms(health, node, now_ms);
 
         if (health_is_online(health, node, now_ms)) {
             absences->steady[i] = seen != NULL && now_ms - seen->online_ms >= urgent_ms;
@@ -84,7 +86,7 @@ void absences_judge(struct absences *absences, const struct participants *partic
         knows_pinged = true;
         const bool may_come =
             node_set_has(&pinged, i) || (seen == NULL && began_with_cluster(health));
-        absences->missing[i] = silent_ms >= (may_come ? replace_dead_ms : urgent_ms);
+        absences->missing[i] = absent_ms >= (may_come ? replace_dead_ms : urgent_ms);
         absences->has_missing |= absences->missing[i];
     }
 }

@@ -18,7 +18,7 @@ struct absences {
     /* It has been silent for replace_dead_ms. In each group that is not in an outage, a neighbour has
      * been online all that time, so the time starts again when a domain begins to return. */
     bool dead[NODES_MAX];
-    /* It has been silent for ABSENCE_URGENT_MS, so no quorum can count on it. That takes
+    /* It has been silent or unreachable for ABSENCE_URGENT_MS, so no quorum can count on it. That takes
      * replace_dead_ms if other participants still reach it, or if it has yet to start with the
      * rest of the cluster. */
     bool missing[NODES_MAX];

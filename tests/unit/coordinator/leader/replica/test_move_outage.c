@@ -386,6 +386,21 @@ static void test_full_disk_ends_the_wait(void **state)
     assert_int_equal(replicas_among(f, 1, 4), BUCKETS);
 }
 
+static void test_unreachable_node_ends_the_wait(void **state)
+{
+    struct fixture *f = *state;
+
+    table(f, "t", BUCKETS, 3);
+    set_down(f, 1, 4, true);
+    advance(f, DAY_MS, 0);
+    health_probed(&f->health, 5, true, f->now_ms);
+    assert_int_equal(run_for(f, ABSENCE_URGENT_MS / 2), 0);
+    assert_true(health_probed(&f->health, 5, false, f->now_ms)); /* its heartbeats continue */
+    assert_int_equal(run_for(f, ABSENCE_URGENT_MS / 2 - 500), 0);
+    assert_int_equal(run_for(f, 5000), 2 * BUCKETS / 4);
+    assert_int_equal(replicas_among(f, 6, 12), 2 * BUCKETS);
+}
+
 static void test_starting_cluster_is_not_urgent(void **state)
 {
     struct fixture *f = *state;
@@ -663,6 +678,7 @@ int main(void)
         TEST(test_two_zones_keep_their_replicas),
         TEST(test_write_all_keeps_the_replica_that_restored_its_quorum),
         TEST(test_full_disk_ends_the_wait),
+        TEST(test_unreachable_node_ends_the_wait),
         TEST(test_starting_cluster_is_not_urgent),
         TEST(test_leader_that_was_cut_off_is_not_urgent),
         TEST(test_nodes_that_others_reach_are_not_missing),
