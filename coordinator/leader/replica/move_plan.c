@@ -30,6 +30,7 @@ struct move {
 struct copy {
     const struct tablet *tablet;
     uint64_t bytes; /* 0 if unknown */
+    uint32_t cost;
     bool is_urgent;
 };
 
@@ -489,11 +490,16 @@ static int likely_source(const struct plan *p, const struct tablet *tablet, int 
     return best;
 }
 
+/* The cost of a joining replica. `bytes` is negative if its size is unknown. */
+static uint32_t cost_of(int64_t bytes)
+{
+    return bytes < 0 ? MOVE_COST_MAX : (uint32_t)MIN(1 + bytes / MOVE_COST_BYTES, MOVE_COST_MAX);
+}
+
 static void count_joining(struct plan *p, const struct tablet *tablet, int index)
 {
     const int64_t bytes = replica_reports_peak(&p->health->reports, tablet);
-    const uint32_t cost =
-        bytes < 0 ? MOVE_COST_MAX : (uint32_t)MIN(1 + bytes / MOVE_COST_BYTES, MOVE_COST_MAX);
+    const uint32_t cost = cost_of(bytes);
     const int source = likely_source(p, tablet, index);
     struct move *move = move_of(p, tablet);
 
@@ -541,7 +547,7 @@ static struct copy copy_of(const struct plan *p, const struct tablet *tablet)
 {
     const int64_t bytes = replica_reports_peak(&p->health->reports, tablet);
 
-    return (struct copy){tablet, (uint64_t)MAX(bytes, 0), is_urgent(p, tablet)};
+    return (struct copy){tablet, (uint64_t)MAX(bytes, 0), cost_of(bytes), is_urgent(p, tablet)};
 }
 
 /* Whether the participant's disk can take the copy and `other_bytes`. True if its size is unknown. */
@@ -560,13 +566,14 @@ static bool has_room(const struct plan *p, const struct copy *copy, int index, u
 static bool must_wait(const struct plan *p, const struct copy *copy, int target)
 {
     const uint32_t factor = copy->is_urgent ? 2 : 1;
+    /* Large urgent copies can take hours, so they leave a share for smaller ones. */
+    const uint32_t limit = copy->is_urgent ? 2 * MOVES_PER_NODE - copy->cost : MOVES_PER_NODE;
 
     if (p->starting[target] || p->joining >= factor * MOVE_JOINING_MAX ||
-        p->into[target] >= factor * MOVES_PER_NODE ||
-        !has_room(p, copy, target, p->incoming_bytes[target]))
+        p->into[target] >= limit || !has_room(p, copy, target, p->incoming_bytes[target]))
         return true;
     const int source = likely_source(p, copy->tablet, target);
-    return source >= 0 && p->out_of[source] >= factor * MOVES_PER_NODE;
+    return source >= 0 && p->out_of[source] >= limit;
 }
 
 /* Past failures count before load, or two failing nodes could take turns while a third is never tried. */

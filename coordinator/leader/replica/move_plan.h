@@ -29,7 +29,7 @@
 enum {
     /* A joining replica costs 1, and 1 more for each MOVE_COST_BYTES, up to MOVE_COST_MAX. So a
      * participant receives 256 small replicas at a time, or 4 large ones, and sends as many. Tablets
-     * without a quorum have twice these limits, so that other moves cannot keep them waiting. */
+     * without a quorum have nearly twice these limits, so that other moves cannot keep them waiting. */
     MOVE_COST_BYTES = 4 << 20,
     MOVE_COST_MAX = 64,
     MOVES_PER_NODE = 256,

@@ -487,6 +487,20 @@ static void test_urgent_repair_overtakes_other_moves(void **state)
     assert_true(plan_clone(f).urgent);
 }
 
+static void test_small_urgent_tablet_does_not_wait_for_large_ones(void **state)
+{
+    struct fixture *f = *state;
+
+    table(f, "large", 200, 3);
+    table(f, "t", 1, 3);
+    set_sizes(f, GIB, 0);
+    const struct tablet *tablet = first_tablet(f, "t");
+    f->sizes[tablet->id] = 1 << 20;
+    set_down(f, 1, 8, true);
+    begin_moves(f);
+    assert_int_not_equal(tablet_joining(tablet), 0);
+}
+
 /* ---- limits ---- */
 
 static uint64_t most_bytes(const struct fixture *f)
@@ -683,6 +697,7 @@ int main(void)
         TEST(test_leader_that_was_cut_off_is_not_urgent),
         TEST(test_nodes_that_others_reach_are_not_missing),
         TEST(test_urgent_repair_overtakes_other_moves),
+        TEST(test_small_urgent_tablet_does_not_wait_for_large_ones),
         TEST(test_repair_stops_at_85_percent),
         TEST(test_urgent_repair_stops_at_90_percent),
         TEST(test_source_sends_four_large_replicas),
