@@ -54,7 +54,7 @@ struct plan {
     bool source[NODES_MAX];         /* may give up replicas for balance */
     bool target[NODES_MAX];         /* may receive replicas */
     uint64_t backoff_ms[NODES_MAX]; /* grows while clones to the node keep failing */
-    uint64_t free_bytes[NODES_MAX], disk_bytes[NODES_MAX];
+    uint64_t free_bytes[NODES_MAX], disk_bytes[NODES_MAX], reserve_bytes[NODES_MAX];
     double mean_fill;                        /* of the sources */
     bool gives[NODES_MAX], takes[NODES_MAX]; /* see find_extremes */
     const struct table *waiting_table;       /* and its moves that cannot end; see is_paused */
@@ -115,6 +115,7 @@ static void classify_participants(struct plan *p)
         p->alive[i] = health_is_online(p->health, node, p->now_ms);
         p->full[i] = health_is_full(p->health, node);
         p->disk_bytes[i] = seen != NULL ? seen->disk_total_bytes : 0;
+        p->reserve_bytes[i] = seen != NULL ? seen->disk_reserve_bytes : 0;
         p->starting[i] = p->alive[i] && (seen == NULL || seen->starting);
         p->source[i] = p->alive[i] && !participants->list[i].decommissioning;
         p->target[i] = p->source[i] && health_target_error(p->health, node, p->now_ms) == NULL;
@@ -550,15 +551,17 @@ static struct copy copy_of(const struct plan *p, const struct tablet *tablet)
     return (struct copy){tablet, (uint64_t)MAX(bytes, 0), cost_of(bytes), is_urgent(p, tablet)};
 }
 
-/* Whether the participant's disk can take the copy and `other_bytes`. True if its size is unknown. */
+/* Whether the participant's disk can take the copy and `other_bytes`, and still accept loads. True if
+ * its size is unknown. */
 static bool has_room(const struct plan *p, const struct copy *copy, int index, uint64_t other_bytes)
 {
     const double percent = copy->is_urgent ? MOVE_URGENT_FILL_PERCENT : MOVE_FILL_PERCENT;
     const double disk = (double)p->disk_bytes[index];
-    const double used = disk - (double)p->free_bytes[index];
+    const double free_after =
+        (double)p->free_bytes[index] - (double)copy->bytes - (double)other_bytes;
 
-    return p->disk_bytes[index] == 0 ||
-           100 * (used + (double)copy->bytes + (double)other_bytes) <= percent * disk;
+    return p->disk_bytes[index] == 0 || (100 * (disk - free_after) <= percent * disk &&
+                                         free_after > (double)p->reserve_bytes[index]);
 }
 
 /* Whether the copy to this target must wait for others. The incoming bytes are an overestimate, since

@@ -36,6 +36,7 @@ struct fixture {
     uint32_t most_visits;           /* of one plan */
     uint64_t *sizes;                /* by tablet id; reported if not NULL */
     uint64_t disks[NODES_MAX + 1];  /* by node; 0: 1 TiB */
+    uint64_t reserve_bytes;         /* of each disk, if sizes are reported */
 };
 
 static inline int setup(void **state)
@@ -104,6 +105,7 @@ static inline void report_sizes(struct fixture *f, struct msg_heartbeat *message
             replica_reports_record(&f->health.reports, &f->b.state, &one, f->now_ms);
     }
     message->disk_total_bytes = f->disks[node] != 0 ? f->disks[node] : 1024 * GIB;
+    message->disk_reserve_bytes += f->reserve_bytes;
     assert_true(bytes_on(f, node) <= message->disk_total_bytes);
     message->disk_free_bytes = message->disk_total_bytes - bytes_on(f, node);
 }

@@ -559,6 +559,20 @@ static void test_urgent_repair_stops_at_90_percent(void **state)
     assert_int_equal(f->planner.waits.without_space.words[0], 0xf00);
 }
 
+static void test_repair_leaves_the_reserve(void **state)
+{
+    struct fixture *f = *state;
+
+    table(f, "t", 4 * 80, 3);
+    set_sizes(f, 1 << 20, 100 << 20);
+    f->reserve_bytes = 12 << 20;
+    set_down(f, 1, 8, true);
+    advance(f, ABSENCE_URGENT_MS, 0);
+    fill_disks(f);
+    assert_int_equal(most_bytes(f), 87 << 20);
+    assert_int_equal(f->planner.waits.without_space.words[0], 0xf00);
+}
+
 static void test_source_sends_four_large_replicas(void **state)
 {
     struct fixture *f = *state;
@@ -700,6 +714,7 @@ int main(void)
         TEST(test_small_urgent_tablet_does_not_wait_for_large_ones),
         TEST(test_repair_stops_at_85_percent),
         TEST(test_urgent_repair_stops_at_90_percent),
+        TEST(test_repair_leaves_the_reserve),
         TEST(test_source_sends_four_large_replicas),
         TEST(test_all_participants_copy_at_once),
         TEST(test_copies_come_from_the_own_zone),
