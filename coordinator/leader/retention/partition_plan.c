@@ -129,11 +129,12 @@ void partition_plan(const struct clean_view *view, const struct table *table,
         omit_kept(view->state, table, &missing);
     command.type = COMMAND_PARTITION_ADD;
     command.partitions.recycle_s = 0;
-    command.partitions.candidate_count =
-        health_placement(view->health, &view->state->participants, view->now_ms, table->replication,
-                         table->write_all, command.partitions.candidates);
-    if (missing.count > 0)
+    if (missing.count > 0) {
+        command.partitions.candidate_count =
+            health_placement(view->health, &view->state->participants, view->now_ms,
+                             table->replication, table->write_all, command.partitions.candidates);
         command.partitions.auto_buckets =
             bucket_plan_new(view->state, &view->health->reports, table, missing.count);
+    }
     emit_partitions(&command, &missing, emit, data);
 }
