@@ -86,7 +86,7 @@ void absences_judge(struct absences *absences, const struct participants *partic
         knows_pinged = true;
         const bool may_come =
             node_set_has(&pinged, i) || (seen == NULL && began_with_cluster(health));
-        absences->missing[i] = absent_ms >= (may_come ? replace_dead_ms : urgent_ms);
-        absences->has_missing |= absences->missing[i];
+        absences->long_absent[i] = absent_ms >= (may_come ? replace_dead_ms : urgent_ms);
+        absences->has_long_absent |= absences->long_absent[i];
     }
 }

@@ -21,14 +21,14 @@ struct absences {
     /* It has been silent or unreachable for ABSENCE_URGENT_MS, so no quorum can count on it. That takes
      * replace_dead_ms if other participants still reach it, or if it has yet to start with the
      * rest of the cluster. */
-    bool missing[NODES_MAX];
-    /* It has been online for ABSENCE_URGENT_MS. So if others are missing, the cause is not that the
+    bool long_absent[NODES_MAX];
+    /* It has been online for ABSENCE_URGENT_MS. So if others are absent, the cause is not that the
      * leader was cut off. */
     bool steady[NODES_MAX];
-    bool has_missing;
+    bool has_long_absent;
 };
 
-/* With a replace_dead_ms of 0, no participant is dead, missing or steady. */
+/* With a replace_dead_ms of 0, no participant is dead, long absent or steady. */
 void absences_judge(struct absences *absences, const struct participants *participants,
                     const struct health *health, uint64_t replace_dead_ms, uint64_t now_ms);
 

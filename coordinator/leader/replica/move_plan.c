@@ -293,19 +293,19 @@ static bool has_too_few(const struct tablet *tablet)
 }
 
 /* The slots that a quorum can count on, at least once their replicas are repaired. A full disk alone is
- * no reason for a copy, so it counts only beside a missing participant. */
+ * no reason for a copy, so it counts only beside a participant that is long absent. */
 static unsigned slots_usable(const struct plan *p, const struct tablet *tablet)
 {
-    const unsigned missing = slots_on(p, tablet, p->absences.missing);
-    const unsigned full = missing != 0 ? slots_on(p, tablet, p->full) : 0;
+    const unsigned absent = slots_on(p, tablet, p->absences.long_absent);
+    const unsigned full = absent != 0 ? slots_on(p, tablet, p->full) : 0;
 
-    return tablet_all(tablet) & ~(missing | full | slots_leaving(p, tablet, MOVE_UNREPAIRABLE));
+    return tablet_all(tablet) & ~(absent | full | slots_leaving(p, tablet, MOVE_UNREPAIRABLE));
 }
 
 /* Whether the tablet needs a new replica to have a write quorum, and has a healthy one to copy. */
 static bool is_urgent(const struct plan *p, const struct tablet *tablet)
 {
-    if (!p->absences.has_missing && !has_too_few(tablet))
+    if (!p->absences.has_long_absent && !has_too_few(tablet))
         return false;
     return count_of(slots_usable(p, tablet)) < tablet_write_quorum(tablet) &&
            (tablet_healthy(tablet) & slots_on(p, tablet, p->absences.steady)) != 0;
@@ -535,7 +535,7 @@ static void check_joining(struct plan *p, const struct tablet *tablet)
 
     TG_CHECK(tablet->replicas[slot].lagging); /* so no quorum counts on it */
     if (index < 0 || is_decommissioning(p, index) ||
-        (p->absences.missing[index] && is_urgent(p, tablet)) ||
+        (p->absences.long_absent[index] && is_urgent(p, tablet)) ||
         health_heartbeat_age_ms(p->health, node, p->now_ms) >= MOVE_GIVE_UP_MS)
         add_step(p, MOVE_REMOVE, MOVE_GAVE_UP, tablet, node);
     else
@@ -1091,7 +1091,7 @@ static bool begin_next_pass(struct plan *p)
         return false;
     s->any_pair = s->uneven && !s->any_pair;
     s->uneven = false;
-    if (s->pass == PASS_COUNT && !p->absences.has_missing && !s->has_too_few)
+    if (s->pass == PASS_COUNT && !p->absences.has_long_absent && !s->has_too_few)
         s->pass = PASS_URGENT; /* skips that pass, which would find nothing */
     return s->any_pair || s->pass++ != (p->options->balance ? PASS_TOTALS : PASS_GROW);
 }
@@ -1110,8 +1110,9 @@ static void notice_changes(struct plan *p)
         conditions =
             conditions * 67 + (unsigned)(p->alive[i] | p->full[i] << 1 | p->absences.dead[i] << 2 |
                                          p->target[i] << 3 | is_decommissioning(p, i) << 4);
-        if (p->absences.has_missing)
-            urgency = urgency * 5 + (unsigned)(p->absences.missing[i] | p->absences.steady[i] << 1);
+        if (p->absences.has_long_absent)
+            urgency =
+                urgency * 5 + (unsigned)(p->absences.long_absent[i] | p->absences.steady[i] << 1);
     }
     if (members != planner->members)
         planner->waits = (struct repair_waits){0};

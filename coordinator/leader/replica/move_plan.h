@@ -60,7 +60,7 @@ enum move_reason {
     MOVE_UNREPAIRABLE = 7, /* a replica lags on a node where cloning keeps failing */
     MOVE_SPREAD = 8,       /* the replicas can be spread over more zones or hosts */
     MOVE_REPLICATION = 9,  /* replication_num has changed */
-    MOVE_NO_QUORUM = 10    /* too many of the replicas' nodes are missing; see absence.h */
+    MOVE_NO_QUORUM = 10    /* too many of the replicas' nodes are long absent; see absence.h */
 };
 struct move_step {
     enum move_action action;
