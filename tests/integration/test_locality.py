@@ -17,7 +17,8 @@ import pytest
 
 import tide
 
-pytestmark = pytest.mark.long
+# On a busy machine a node can get a verdict, and requests then rightly go elsewhere.
+pytestmark = [pytest.mark.long, pytest.mark.alone]
 
 ZONES = "a", "b", "c"
 USER = tide.basic_auth("app", "secret")

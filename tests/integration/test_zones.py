@@ -160,7 +160,8 @@ def test_repair_waits_for_a_zone(cluster):
     assert len(set(replicas_by_zone(c).values())) == 1
 
     for node in zone:
-        node.start()
+        node.start(wait=False)
+    c.wait_ready()
     c.wait_healthy()
     assert "reason=dead" not in leader.log(offset)
     fetched = {}
