@@ -325,14 +325,20 @@ static uint64_t worst_outside(const struct others *others)
     return (others->outside.count > 0 ? &others->outside : &others->all)->worst_us[0];
 }
 
+/* A domain that is down does not count, because nothing can be compared with it. */
+static bool compares_three_domains(const struct round *r)
+{
+    return r->cluster->has_three_domains && r->domain_count >= 3;
+}
+
 /* The disk time with which a node is compared. With two domains, a heavily loaded tablet has two replicas in
  * one and a single replica outside, so even the worst time outside counts as usual. */
 static uint64_t usual_disk_time(const struct round *r, const struct others *disks)
 {
-    const bool ignores_worst = r->cluster->has_three_domains && disks->outside.count > 0;
+    const uint64_t outside_us =
+        compares_three_domains(r) ? latency_group_usual(&disks->outside) : worst_outside(disks);
 
-    return MIN(latency_group_usual(&disks->all),
-               ignores_worst ? latency_group_usual(&disks->outside) : worst_outside(disks));
+    return MIN(latency_group_usual(&disks->all), outside_us);
 }
 
 /* The round trip from the leader with which a node is compared. The leader is close to its own domain, so
@@ -340,7 +346,7 @@ static uint64_t usual_disk_time(const struct round *r, const struct others *disk
 static uint64_t usual_probe_time(const struct round *r, const struct others *probes)
 {
     return MIN(latency_group_usual(&probes->all),
-               r->cluster->has_three_domains ? worst_outside(probes) : UINT64_MAX);
+               compares_three_domains(r) ? worst_outside(probes) : UINT64_MAX);
 }
 
 static void weigh_node(struct round *r, uint32_t i)

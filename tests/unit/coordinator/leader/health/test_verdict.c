@@ -518,6 +518,31 @@ static void test_zones_that_are_all_slow_are_not_marked(void **state)
     }
 }
 
+static void start_with_zone_c_down(void)
+{
+    start_zones("aaaabbbbcccc");
+    for (uint32_t i = 8; i < count; i++)
+        nodes[i].is_silent = true;
+}
+
+static void test_two_remaining_zones_are_judged_like_a_cluster_of_two(void **state)
+{
+    (void)state;
+    start_with_zone_c_down(); /* the leader is in zone a, and the zones are far apart */
+    for (uint32_t i = 4; i < 8; i++)
+        nodes[i].round_trip_us = 50 * MS;
+    report_links(SLOW_LINK, 0x00f, 0x0f0);
+    expect_only(0, 0);
+
+    start_with_zone_c_down(); /* two busy tablets share a node of zone a */
+    sicken(SLOW_DISK, 0x031);
+    expect_only(0, 0);
+
+    start_with_zone_c_down();
+    sicken(SLOW_DISK, 0x0f0);
+    expect_only(0x0f0, VERDICT_SCORE_MS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -547,6 +572,7 @@ int main(void)
         cmocka_unit_test(test_one_of_two_zones_is_marked_unless_it_is_the_larger),
         cmocka_unit_test(test_busy_tablet_among_zones_is_not_marked),
         cmocka_unit_test(test_zones_that_are_all_slow_are_not_marked),
+        cmocka_unit_test(test_two_remaining_zones_are_judged_like_a_cluster_of_two),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
