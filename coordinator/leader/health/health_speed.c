@@ -134,7 +134,7 @@ uint64_t health_round_trip_us(const struct health *health, node_id node)
 static bool lags_with_few(const struct health *health, node_id node)
 {
     const struct health_speed *own = health_speed(health, node);
-    uint32_t lagging = 0, outside = 0, lagging_outside = 0;
+    uint32_t lagging = 0, outside = 0;
 
     for (uint32_t i = 0; i < health->count; i++)
         lagging += health->nodes[i].is_lagging;
@@ -143,12 +143,13 @@ static bool lags_with_few(const struct health *health, node_id node)
     for (uint32_t i = 0; own != NULL && i < health->speed_count; i++) {
         const struct health_node *other = health_find(health, health->speeds[i].node);
 
-        if (other != NULL && health->speeds[i].domain != own->domain) {
-            outside++;
-            lagging_outside += other->is_lagging;
-        }
+        if (other == NULL || health->speeds[i].domain == own->domain)
+            continue;
+        if (other->is_lagging)
+            return false;
+        outside++;
     }
-    return outside >= 2 && lagging_outside == 0;
+    return outside >= 2;
 }
 
 enum node_rank health_rank(const struct health *health, node_id node, uint64_t now_ms)

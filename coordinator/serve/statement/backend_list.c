@@ -22,25 +22,32 @@ void backend_list_init(struct backend_list *list, struct leader_link *link)
     list->link = link;
 }
 
-/* Loss on one link makes no verdict, because it may be the far end's. Avoiding that link costs little. */
-static bool is_only_late_link(const struct vitals *own, node_id node)
+/* Returns the participant at the end of this coordinator's only late link, or 0. Loss on one link makes no
+ * verdict, because it may be the far end's. Avoiding that link costs little. */
+static node_id find_only_late_link(const struct vitals *own)
 {
-    for (const struct link_report *link = own->links; link < own->links + own->link_count; link++)
-        if ((link->to_participant && link->id == node) !=
-            (__builtin_popcount(link->late) >= LATE_ROUNDS_MIN))
-            return false;
-    return vitals_link(own, true, node) != NULL;
+    node_id late = 0;
+
+    for (const struct link_report *link = own->links; link < own->links + own->link_count; link++) {
+        if (__builtin_popcount(link->late) < LATE_ROUNDS_MIN)
+            continue;
+        if (late != 0 || !link->to_participant)
+            return 0;
+        late = (node_id)link->id;
+    }
+    return late;
 }
 
-/* The leader's rank says nothing about this coordinator's own link to the participant. */
-static unsigned rank_from_here(const struct backend_list *list, const struct backend *backend)
+/* The leader's rank says nothing about this coordinator's own link to the participant. `peers` may be NULL,
+ * and `late` is from find_only_late_link. */
+static unsigned rank_from_here(const struct peer_table *peers, node_id late,
+                               const struct backend *backend)
 {
-    const struct peer_table *peers = list->link->dispatch->peer_status;
     const bool is_bad = peers != NULL && peers->own.fault.kind != PEER_FINE &&
                         (peers->own.fault.participant == backend->node ||
                          !link_is_up(vitals_link(&peers->own.vitals, true, backend->node)));
 
-    if (!is_bad && peers != NULL && is_only_late_link(&peers->own.vitals, backend->node))
+    if (!is_bad && backend->node == late)
         return MAX(backend_rank(backend), (unsigned)RANK_LAGGING);
     return is_bad ? MAX(backend_rank(backend), (unsigned)RANK_SLOW) : backend_rank(backend);
 }
@@ -56,6 +63,8 @@ static void list_candidates(const struct backend_list *list, bool needs_zones,
                             struct backend_candidate *candidates)
 {
     const struct consensus *consensus = list->link->dispatch->consensus;
+    const struct peer_table *peers = list->link->dispatch->peer_status;
+    const node_id late = peers != NULL ? find_only_late_link(&peers->own.vitals) : 0;
     const bool counts_redirects = are_redirects_recent(list);
 
     for (uint32_t i = 0; i < list->backends.count; i++) {
@@ -68,7 +77,7 @@ static void list_candidates(const struct backend_list *list, bool needs_zones,
 
         candidates[i] = (struct backend_candidate){
             .node = backend->node,
-            .rank = rank_from_here(list, backend),
+            .rank = rank_from_here(peers, late, backend),
             .zone = info != NULL ? info->zone : "",
             .running = list->running[at] + (counts_redirects ? list->redirected[at] : 0)};
     }
