@@ -180,7 +180,7 @@ def test_large_loads_use_all_participants(c):
         assert set(loads) == set(c.participants)
 
 
-def test_running_loads_of_one_table_spill_over_to_all_participants(c):
+def test_running_loads_of_one_table_spill_over_to_other_zones(c):
     c.create_table("busy", "k INT NOT NULL")
     coordinator, headers = c.coordinators[0], {"Content-Length": 2, "Expect": "100-continue"}
     request = tide.request_header("POST", "/api/d/busy/_load", headers, USER)
@@ -192,7 +192,8 @@ def test_running_loads_of_one_table_spill_over_to_all_participants(c):
         for sock in sockets:
             sock.sendall(b"1\n")
             assert tide.read_response(sock).status == 200
-    assert set(loads) == set(c.participants)
+    assert len({node.zone for node in loads}) > 1
+    assert max(loads.values()) <= len(sockets) / len(c.participants) + 4  # BACKEND_SURPLUS_MAX
     # Requests that have ended count no longer.
     with metric_growth(c, LOADS) as loads:
         for _ in range(12):

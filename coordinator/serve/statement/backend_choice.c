@@ -3,6 +3,7 @@
 #include "coordinator/serve/statement/backend_choice.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/checksum.h"
 #include "common/proto/msg_admin.h"
@@ -12,10 +13,38 @@ enum tier { PREFERRED, OTHER_ZONE, BUSY, FAILED_ZONE, FAILED };
 
 struct choice {
     const struct backend_request *request;
-    const char *own_zone;
-    const char *failed_zone;                    /* NULL unless the failed participant is listed */
-    const struct backend_candidate *least_busy; /* of the best rank */
+    unsigned rank;              /* the best among the candidates */
+    uint32_t busy_from;         /* the number of running requests that makes a candidate busy */
+    const char *preferred_zone; /* "" if none is */
+    const char *failed_zone;    /* NULL unless the failed participant is listed */
 };
+
+static uint32_t mean_running(const struct backend_candidate *candidates, uint32_t count,
+                             unsigned rank)
+{
+    uint32_t ranked = 0, running = 0;
+
+    for (const struct backend_candidate *c = candidates; c < candidates + count; c++)
+        if (c->rank == rank) {
+            ranked++;
+            running += c->running;
+        }
+    return running / MAX(ranked, 1);
+}
+
+/* Whether at least half of the zone's candidates of the best rank are busy. */
+static bool is_zone_busy(const struct choice *choice, const struct backend_candidate *candidates,
+                         uint32_t count, const char *zone)
+{
+    uint32_t members = 0, busy = 0;
+
+    for (const struct backend_candidate *c = candidates; c < candidates + count; c++)
+        if (c->rank == choice->rank && strcmp(c->zone, zone) == 0) {
+            members++;
+            busy += c->running >= choice->busy_from;
+        }
+    return 2 * busy >= members;
+}
 
 static enum tier tier_of(const struct choice *choice, const struct backend_candidate *candidate)
 {
@@ -25,10 +54,10 @@ static enum tier tier_of(const struct choice *choice, const struct backend_candi
         return strcmp(candidate->zone, choice->failed_zone) == 0 ? FAILED_ZONE : PREFERRED;
     if (choice->request->policy == BACKEND_ANY_ZONE)
         return PREFERRED;
-    if (candidate->running >= choice->least_busy->running + BACKEND_SURPLUS_MAX)
+    if (candidate->running >= choice->busy_from)
         return BUSY;
     const bool is_remote =
-        choice->own_zone[0] != '\0' && strcmp(candidate->zone, choice->own_zone) != 0;
+        choice->preferred_zone[0] != '\0' && strcmp(candidate->zone, choice->preferred_zone) != 0;
     return is_remote ? OTHER_ZONE : PREFERRED;
 }
 
@@ -43,18 +72,17 @@ static uint64_t table_score(uint64_t table_hash, node_id node)
 int backend_choose(const struct backend_candidate *candidates, uint32_t count,
                    const struct backend_request *request, const char *own_zone, uint32_t turn)
 {
-    struct choice choice = {.request = request, .own_zone = own_zone, .least_busy = candidates};
+    struct choice choice = {.request = request, .rank = RANK_DEAD};
 
-    for (uint32_t i = 0; i < count; i++) {
-        const struct backend_candidate *c = &candidates[i], *least = choice.least_busy;
-
-        if (c->rank < least->rank || (c->rank == least->rank && c->running < least->running))
-            choice.least_busy = c;
+    for (const struct backend_candidate *c = candidates; c < candidates + count; c++) {
+        choice.rank = MIN(choice.rank, c->rank);
         if (c->node == request->failed)
             choice.failed_zone = c->zone;
     }
-    if (count == 0 || choice.least_busy->rank >= RANK_DEAD)
+    if (choice.rank == RANK_DEAD)
         return -1;
+    choice.busy_from = mean_running(candidates, count, choice.rank) + BACKEND_SURPLUS_MAX;
+    choice.preferred_zone = is_zone_busy(&choice, candidates, count, own_zone) ? "" : own_zone;
 
     const bool is_by_table = request->policy == BACKEND_BY_TABLE && request->failed == 0;
     enum tier best_tier = FAILED;
@@ -64,7 +92,7 @@ int backend_choose(const struct backend_candidate *candidates, uint32_t count,
     for (uint32_t step = 0; step < count; step++) {
         const uint32_t i = (turn + step) % count;
 
-        if (candidates[i].rank != choice.least_busy->rank)
+        if (candidates[i].rank != choice.rank)
             continue;
         const enum tier tier = tier_of(&choice, &candidates[i]);
         const uint64_t score =

@@ -6,8 +6,10 @@
  * a table also stay on one participant, because a load lease needs frequent loads on one node.
  *
  * Neither preference may overload a participant while others are idle. So a participant is passed over
- * while it runs BACKEND_SURPLUS_MAX more requests than the least busy one. This resembles "Consistent
- * Hashing with Bounded Loads" (Mirrokni, Thorup and Zadimoghaddam, 2018). */
+ * while it runs BACKEND_SURPLUS_MAX more requests than the mean, as in "Consistent Hashing with
+ * Bounded Loads" (Mirrokni, Thorup and Zadimoghaddam, 2018). The zone is no longer preferred once that holds
+ * for half of its participants. Neither rule seeks the least busy participant, because one that refuses
+ * every request at once would then get them all. */
 #ifndef TG_COORDINATOR_SERVE_STATEMENT_BACKEND_CHOICE_H
 #define TG_COORDINATOR_SERVE_STATEMENT_BACKEND_CHOICE_H
 

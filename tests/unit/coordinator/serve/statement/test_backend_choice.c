@@ -108,14 +108,60 @@ static void test_running_requests_fill_the_zone_and_then_the_cluster(void **stat
         for (uint32_t n = 0, turn = 0; n < 100 * COUNT; n++) {
             const int at = backend_choose(nodes, COUNT, requests[r], "b", turn);
 
-            if (n < PER_ZONE * BACKEND_SURPLUS_MAX)
+            if (n < PER_ZONE / 2 * BACKEND_SURPLUS_MAX)
                 assert_string_equal(nodes[at].zone, "b");
             nodes[at].running++;
             turn = (uint32_t)at + 1;
         }
         for (uint32_t i = 0; i < COUNT; i++)
-            assert_in_range(nodes[i].running, 100 - BACKEND_SURPLUS_MAX, 100 + BACKEND_SURPLUS_MAX);
+            assert_in_range(nodes[i].running, 50, 100 + BACKEND_SURPLUS_MAX);
     }
+}
+
+/* The percentage of the requests that go to a participant that refuses each at once, and so never seems busy.
+ * The others run eight requests each on average. */
+static unsigned percent_refused(struct backend_request request, const char *own_zone, int refusing)
+{
+    enum { RUNNING = 8 * COUNT, REQUESTS = 10000 };
+    int running_on[RUNNING];
+    uint32_t started = 0, refused = 0, turn = 0;
+
+    setup(NULL);
+    for (request.table_hash = 0; request.table_hash < REQUESTS; request.table_hash++) {
+        const int at = backend_choose(nodes, COUNT, &request, own_zone, turn);
+
+        turn = (uint32_t)at + 1;
+        if (at == refusing) {
+            refused++;
+            continue;
+        }
+        if (started >= RUNNING)
+            nodes[running_on[started % RUNNING]].running--;
+        running_on[started++ % RUNNING] = at;
+        nodes[at].running++;
+    }
+    return 100 * refused / REQUESTS;
+}
+
+static void test_a_participant_that_refuses_requests_attracts_no_more(void **state)
+{
+    (void)state;
+    for (int refusing = 0; refusing < COUNT; refusing++) {
+        assert_in_range(percent_refused(READ, "", refusing), 0, 100 / COUNT + 2);
+        assert_in_range(percent_refused(SMALL, "", refusing), 0, 100 / COUNT + 2);
+        assert_in_range(percent_refused(READ, "b", refusing), 0, 100 / PER_ZONE);
+        assert_in_range(percent_refused(SMALL, "b", refusing), 0, 100 / PER_ZONE);
+    }
+}
+
+/* The others have idle cursors, which the first has lost in a restart. */
+static void test_one_idle_participant_does_not_get_all_requests(void **state)
+{
+    (void)state;
+    for (uint32_t i = 1; i < COUNT; i++)
+        nodes[i].running = 20;
+    assert_int_equal(reached(READ, ""), ALL);
+    assert_int_equal(reached(READ, "b"), ZONE_B);
 }
 
 static void test_a_retry_goes_elsewhere(void **state)
@@ -141,6 +187,8 @@ int main(void)
         cmocka_unit_test_setup(test_health_comes_first, setup),
         cmocka_unit_test_setup(test_tables_spread_and_stay_when_another_participant_leaves, setup),
         cmocka_unit_test_setup(test_running_requests_fill_the_zone_and_then_the_cluster, setup),
+        cmocka_unit_test(test_a_participant_that_refuses_requests_attracts_no_more),
+        cmocka_unit_test_setup(test_one_idle_participant_does_not_get_all_requests, setup),
         cmocka_unit_test_setup(test_a_retry_goes_elsewhere, setup)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
