@@ -165,14 +165,19 @@ static uint64_t lower_quartile(uint64_t *times, size_t count)
     return times[count / 4];
 }
 
+/* The usual time of the links between two domains. Of fewer samples, the lower quartile would be the
+ * shortest time, and the jitter of healthy links would then keep a verdict from ending. */
 static uint64_t time_between(const struct round *r, enum slow_cause cause, const struct domain *a,
                              const struct domain *b)
 {
-    const uint32_t count = MIN(MAX(a->size, b->size), SAMPLED_LINKS);
+    const uint32_t count = MIN(a->size * b->size, SAMPLED_LINKS);
     uint64_t times[SAMPLED_LINKS];
 
-    for (uint32_t k = 0; k < count; k++)
-        times[k] = link_time(r, cause, a->first + k % a->size, b->first + (k + 1) % b->size);
+    for (uint32_t k = 0; k < count; k++) {
+        const uint32_t from = k % a->size, to = (from + 1 + k / a->size) % b->size;
+
+        times[k] = link_time(r, cause, a->first + from, b->first + to);
+    }
     return lower_quartile(times, count);
 }
 

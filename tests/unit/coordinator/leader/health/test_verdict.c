@@ -501,6 +501,20 @@ static void expect_no_verdict_on_distance(const char *layout)
     expect_only(0, 0);
 }
 
+static void test_verdict_ends_although_links_between_zones_vary(void **state)
+{
+    (void)state;
+    start_zones("aaabbbccc");
+    evidence[0].disk.sync_us = 50 * MS;
+    assert_int_equal(run(5000), 1);
+    heal();
+    for (uint32_t i = 0; i < count; i++)
+        for (uint32_t j = 0; j < count; j++)
+            evidence[i].peers[j].round_trip_us = 8 * MS;
+    evidence[3].peers[1].round_trip_us = evidence[1].peers[3].round_trip_us = 2 * MS;
+    assert_int_equal(run(2 * VERDICT_HOLD_MS), 0);
+}
+
 static void test_zones_that_are_all_slow_are_not_marked(void **state)
 {
     (void)state;
@@ -571,6 +585,7 @@ int main(void)
         cmocka_unit_test(test_cut_zone_takes_the_place_of_a_slow_one),
         cmocka_unit_test(test_one_of_two_zones_is_marked_unless_it_is_the_larger),
         cmocka_unit_test(test_busy_tablet_among_zones_is_not_marked),
+        cmocka_unit_test(test_verdict_ends_although_links_between_zones_vary),
         cmocka_unit_test(test_zones_that_are_all_slow_are_not_marked),
         cmocka_unit_test(test_two_remaining_zones_are_judged_like_a_cluster_of_two),
     };
