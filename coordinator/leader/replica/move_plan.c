@@ -469,7 +469,7 @@ static void end_move(struct plan *p, const struct tablet *tablet)
         add_step(p, MOVE_REMOVE, MOVE_SURPLUS, tablet, tablet->replicas[victim].node);
 }
 
-/* ---- copies under way ---- */
+/* ---- copies in progress ---- */
 
 /* The participant from which repair_plan will probably have `target` copy the tablet, or -1. */
 static int likely_source(const struct plan *p, const struct tablet *tablet, int target)

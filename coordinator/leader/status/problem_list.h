@@ -143,7 +143,7 @@ PROBLEM(tables_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "{?down}Start the participants that have stopped. {?unreachable}Check the network to the participants that are unreachable. {?full}Make room on the participants that are full. {?awaited}Repair waits for {awaited} to return. {?}Repair is automatic if there are enough participants. To follow it: `tidegate node list`",
     "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(repair_lacks_space, WARNING, 0, "",
-    "Replicas cannot be replaced or added, because these participants have no room for them. Repair fills a disk to 85%, or to 90% for a tablet without a quorum.",
+    "Replicas cannot be replaced or added, because these participants lack the space for them. Repair fills a disk to 85%, or to 90% for a tablet without a quorum.",
     "Enlarge their disks, add participants, or free some space. Repair then continues by itself.",
     "runbook.md#disk-full")
 PROBLEM(recycle_bin_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",

@@ -84,7 +84,7 @@ struct status_facts {
     struct node_set replaceable, irreplaceable;
     /* The zones and hosts for which repair waits, as "zone a, host h", or "". Some may be left off. */
     char awaited[2 * (NAME_BYTES + ADDRESS_BYTES)];
-    struct node_set without_space; /* participants that have no room for a repair */
+    struct node_set without_space; /* participants that lack the space for a repair */
     uint64_t replicas_left;        /* to be repaired or copied */
     uint64_t repair_s;             /* an estimate of how long that takes; 0: unknown */
     bool log_is_old;               /* rule 28: an old log is not served */

@@ -5,7 +5,7 @@
  * in the coordinator's zone, because traffic between zones is slower and costs money. The small loads of
  * a table also stay on one participant, because a load lease needs frequent loads on one node.
  *
- * Neither preference may overload a participant while others are idle. So a participant is passed over
+ * Neither preference may overload a participant while others are idle. So a participant is skipped
  * while it runs BACKEND_SURPLUS_MAX more requests than the mean, as in "Consistent Hashing with
  * Bounded Loads" (Mirrokni, Thorup and Zadimoghaddam, 2018). The zone is no longer preferred once that holds
  * for half of its participants. Neither rule seeks the least busy participant, because one that refuses
