@@ -171,7 +171,7 @@ static uint64_t time_between(const struct round *r, enum slow_cause cause, const
                              const struct domain *b)
 {
     const uint32_t count = MIN(a->size * b->size, SAMPLED_LINKS);
-    uint64_t times[SAMPLED_LINKS];
+    uint64_t times[SAMPLED_LINKS] = {0};
 
     for (uint32_t k = 0; k < count; k++) {
         const uint32_t from = k % a->size, to = (from + 1 + k / a->size) % b->size;
