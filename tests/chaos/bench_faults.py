@@ -249,6 +249,11 @@ def run_scenario(options, name):
     return MISSED if any(figure["met"] is False for figure in result["figures"]) else MET
 
 
+def has_writes(folder, name):
+    """Whether the scenario's results have the kind of request that plot() draws."""
+    return any(request.kind == "write" for request in read_result(folder, name)["requests"])
+
+
 def plot(folders, names):
     """An SVG with a chart for each scenario, and in it a colour for each folder of results."""
     columns = min(2, len(names))
@@ -334,8 +339,9 @@ def main():
     for outcome, title in ((MET, "met"), (MISSED, "missed"), (BROKEN, "BROKEN")):
         if some := [name for name in names if outcomes[name] == outcome]:
             print(f"{title} ({len(some)}): {' '.join(some)}")
-    if shutil.which("gnuplot") and (finished := [n for n in names if outcomes[n] != BROKEN]):
-        (options.out / "latency.svg").write_text(plot([options.out], finished))
+    drawable = [n for n in names if outcomes[n] != BROKEN and has_writes(options.out, n)]
+    if shutil.which("gnuplot") and drawable:
+        (options.out / "latency.svg").write_text(plot([options.out], drawable))
     print(f"results and logs: {options.out}")
     return max(outcomes.values())
 

@@ -82,15 +82,18 @@ def report_fault(run, healthy, period, first_s, targets=True):
         run.report("longest load of 21 MB, s", latency_ms(large, 1) / 1000)
 
 
-def measure_fault(run, fault, large, first_s):
-    """Reports what clients notice while fault() lasts. Returns the period after SETTLE_S."""
+def measure_fault(run, fault, large, first_s, includes_injection=False):
+    """Reports what clients notice while fault() lasts. Returns the period after SETTLE_S.
+
+    The period begins once the fault is in place, because a load that is running on a node when it loses
+    power waits for its client's timeout. With `includes_injection`, it begins before."""
     with contextlib.ExitStack() as stack, workload(run, large):
         healthy = sleep(HEALTHY_S)
         stack.enter_context(fault())
         if large:  # a limit on bandwidth has no effect until a load reaches it
             run.clients.start("large", run.clients.load("large", 21000, 1000))
-        # The period includes the time to inject the fault, which grows with the number of nodes.
-        run.fault = period = healthy[1], run.hold_fault()[1]
+        begin, end = run.hold_fault()
+        run.fault = period = healthy[1] if includes_injection else begin, end
         stack.callback(time.sleep, 1)  # the last requests must not profit from the end of the fault
     report_fault(run, healthy, period, first_s)
     return period[0] + SETTLE_S, period[1]
@@ -117,7 +120,8 @@ def sick_zones(run, zones, fault):
         named = {name for problem in NODE_VERDICTS for name in problems.get(problem, [])}
         return any(all(node.name in named for node in participants_of(zone)) for zone in zones)
 
-    settled = measure_fault(run, fault, large=True, first_s=FIRST_S)
+    # The first node of a zone has its fault well before the last.
+    settled = measure_fault(run, fault, large=True, first_s=FIRST_S, includes_injection=True)
     share = run.status_share(has_verdicts, *settled)
     run.report("statuses with a zone's verdicts, %", 100 * share, at_least=90)
 
