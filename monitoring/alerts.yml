@@ -239,6 +239,21 @@ groups:
           summary: The cluster has over 80% of max_tablets.
           runbook: docs/operate/monitoring.md#tidegatetabletsnearlimit
 
+      - alert: TidegateNodeCrashed
+        # A node that was killed, as by the OOM killer, records no crash.
+        expr: tidegate_recent_crashes > 0 or changes(tidegate_start_time_seconds[30m]) >= 3
+        labels: {severity: warning}
+        annotations:
+          summary: The node crashed in the last six hours, or keeps restarting.
+          runbook: docs/operate/monitoring.md#tidegatenodecrashed
+
+      - alert: TidegateWorkStalled
+        expr: tidegate_stalled_work > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A flush or a round of an export makes no progress.
+          runbook: docs/operate/monitoring.md#tidegateworkstalled
+
       - alert: TidegateCompactionFailing
         expr: rate(tidegate_compaction_failures_total[10m]) > 0
         for: 15m

@@ -339,6 +339,32 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_recent_crashes{cluster="bad"}
+        values: 0+0x20 1+0x40
+      - series: tidegate_recent_crashes{cluster="good"}
+        values: 0+0x60
+      - series: tidegate_start_time_seconds{cluster="killed"}
+        values: 1+0x9 600+0x4 900+0x4 1200+0x40
+      - series: tidegate_start_time_seconds{cluster="good"}
+        values: 1+0x9 600+0x50
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateNodeCrashed", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}, {labels: '{cluster="killed"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_stalled_work{cluster="bad"}
+        values: 0+0x20 1+0x40
+      - series: tidegate_stalled_work{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateWorkStalled", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_compaction_failures_total{cluster="bad"}
         values: 0+1x60
       - series: tidegate_compaction_failures_total{cluster="good"}

@@ -136,8 +136,8 @@ static void report(const struct crash *crash, mcontext_t *registers)
         sigabbrev_np(crash->signal), address, program_name, program_version, build_id, thread);
     collect_frames(crash, registers);
     log_frames();
-    for (size_t i = 0; i < CHECKS_MAX; i++) {
-        crash_check *check = checks[i];
+    for (size_t i = CHECKS_MAX; i > 0; i--) {
+        crash_check *check = checks[i - 1];
 
         if (check != NULL)
             check(crash);
@@ -173,6 +173,7 @@ static void on_fatal_signal(int number, siginfo_t *info, void *context)
     const bool is_fault = info->si_code > 0;
     const struct crash crash = {.signal = number,
                                 .is_fault = is_fault,
+                                .was_sent = !is_fault && info->si_pid != getpid(),
                                 .address = is_fault ? (uintptr_t)info->si_addr : 0,
                                 .instruction = program_counter(registers)};
     int none = 0;

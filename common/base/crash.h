@@ -20,6 +20,7 @@ enum { CRASH_STACK_BYTES = 128 * 1024 }; /* of the stack on which the handler ru
 struct crash {
     int signal;
     bool is_fault;         /* an instruction caused the signal, not kill() or abort() */
+    bool was_sent;         /* by another process, so the thread's work did not cause it */
     uintptr_t address;     /* that the instruction accessed; 0 unless is_fault */
     uintptr_t instruction; /* where the thread was; 0 on unsupported architectures */
 };
@@ -29,7 +30,7 @@ void crash_install(const char *program, const char *version);
 
 /* Adds a function that explains the crashes that it recognizes. The handler calls it after the
  * report, on the thread that crashed. It may call log_line_error() and _exit(), but must not lock or
- * allocate. Thread-safe; there is room for four. */
+ * allocate. The function that was added last is called first. Thread-safe; there is room for four. */
 typedef void crash_check(const struct crash *crash);
 void crash_add_check(crash_check *check);
 

@@ -93,6 +93,8 @@ static bool fire(const char *name, const char *action, const char *line)
     fprintf(stderr, "failpoint %s %s\n", name, action);
     if (strcmp(action, "kill") == 0) {
         kill(getpid(), SIGKILL);
+    } else if (strcmp(action, "crash") == 0) {
+        abort();
     } else if (strncmp(action, "hold:", strlen("hold:")) == 0) {
         while (is_armed(line))
             sleep_ms(HOLD_POLL_MS);

@@ -12,6 +12,7 @@
  *     sleep:MS  waits for MS milliseconds
  *     error     makes FAILPOINT_ERROR return its error
  *     kill      raises SIGKILL
+ *     crash     calls abort(), as a failed check does
  *     later:MS  continues, and raises SIGKILL after MS milliseconds
  *
  * A waiting thread keeps its locks, and a waiting event loop serves no request. Python tests use

@@ -144,7 +144,8 @@ static void run_in_account(const struct thread_pool *pool, const struct thread_p
         .budget = pool->memory, .user = item->user, .guaranteed_bytes = SIZE_MAX};
     struct memory_account *own = item->account == NULL ? memory_account_open(&options) : NULL;
 
-    memory_account_run(own != NULL ? own : item->account, item->run, item->data);
+    IN_ACTIVITY(item->activity,
+                memory_account_run(own != NULL ? own : item->account, item->run, item->data));
     memory_account_close(own);
 }
 
@@ -169,7 +170,9 @@ static void *worker_main(void *data)
 {
     struct worker *self = data;
     struct thread_pool *pool = own_pool = self->pool;
+    struct activity_scope idle = {0}; /* hides the activity of the thread that started this one */
 
+    activity_enter(&idle);
     pthread_mutex_lock(&pool->lock);
     for (;;) {
         struct thread_pool_item **link = next_item(pool);
@@ -188,6 +191,7 @@ static void *worker_main(void *data)
     pthread_cond_signal(&pool->exited);
     pthread_mutex_unlock(&pool->lock);
     join_worker(previous);
+    activity_leave(&idle);
     return NULL;
 }
 

@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/activity.h"
 #include "common/base/memory_account.h"
 
 enum { THREAD_POOL_IDLE_MS = 10000 };
@@ -37,6 +38,7 @@ struct thread_pool_item {
     void *data;
     uint64_t user;                  /* from fair_share_user(), or 0 */
     struct memory_account *account; /* optional: the request's, in which `run` is called */
+    struct activity activity;       /* optional: in which `run` is called */
     /* Private. */
     struct thread_pool_user *owner;
     struct thread_pool_item *next;

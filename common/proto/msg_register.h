@@ -8,6 +8,7 @@
 #include "common/proto/feature.h"
 #include "common/proto/log_point.h"
 #include "common/proto/message.h"
+#include "common/proto/msg_activity.h"
 #include "common/proto/msg_peer.h"
 #include "common/proto/msg_retention.h"
 #include "common/types/ids.h"
@@ -107,7 +108,8 @@ enum { HEARTBEAT_REASON_BYTES = 128 };
     F(ADDED(CHARS(PROGRAM_VERSION_BYTES)), program_version)                                  \
     F(ADDED(UINT(uint8_t)), phase)          /* enum heartbeat_phase */                       \
     F(ADDED(UINT(rowset_id)), since_rowset) /* from the last response in this phase, or 0 */ \
-    F(ADDED(RECORD(node_evidence)), evidence)
+    F(ADDED(RECORD(node_evidence)), evidence)                                                \
+    F(ADDED(RECORD(activity_report)), activities)
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 
 /* Renews the lease while a heartbeat takes long to prepare. The sender ignores the response. */

@@ -125,7 +125,8 @@ MESSAGE_DECLARE(msg_status, MSG_STATUS_FIELDS);
     F(ADDED(ARRAY(UINT(uint64_t), voter_count, COORDINATORS_MAX)), voters)                         \
     F(ADDED(RECORD(coordinator_info)), own) /* the addresses that a member advertises */           \
     F(ADDED(RECORD(vitals)), vitals)                                                               \
-    F(ADDED(CHARS(NAME_BYTES)), zone) /* "" if none is set */
+    F(ADDED(CHARS(NAME_BYTES)), zone) /* "" if none is set */                                      \
+    F(ADDED(RECORD(activity_report)), activities)
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
 
 #endif

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/memory_account.h"
 #include "common/base/whole_file.h"
@@ -123,6 +124,7 @@ static int open_folder(struct object_store *s, const char *name, bool create, in
 {
     char path[sizeof s->object], *rest;
 
+    activity_note_progress();
     *fd = -1;
     if (s->options.s3.stop != NULL && atomic_load(s->options.s3.stop))
         return ECANCELED;

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/activity.h"
 #include "common/base/address.h"
 #include "common/base/ascii.h"
 #include "common/base/bundle.h"
@@ -310,6 +311,8 @@ int transfer_wait(struct transfer *t, size_t want, struct tg_errmsg *msg)
         }
         const uint64_t after = transferred(t), step_ms = now_ms(t) - last_ms;
         last_ms += step_ms;
+        if (after != before || t->ended)
+            activity_note_progress();
         silent_ms = after != before ? 0 : silent_ms + step_ms;
         t->waited_ms += step_ms;
         if (after > before && (t->moved_bytes += after - before) >= TRANSFER_PROGRESS_BYTES)

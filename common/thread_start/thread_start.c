@@ -3,6 +3,9 @@
  * to report a stack overflow, and must not block the fatal signals. Only the thread itself can arrange
  * that, and many are started by libraries: those of librdkafka and libuv run with all signals blocked.
  *
+ * A thread that a job or a request starts also inherits its activity (activity.h), so that a crash in
+ * a library's thread names that work. Jobs that share a Kafka client share the name of the first.
+ *
  * This file therefore defines pthread_create and thrd_create for the whole process, and calls glibc's.
  * Only the programs link it, and not with a sanitizer, which replaces pthread_create itself. */
 #include <dlfcn.h>
@@ -12,6 +15,7 @@
 #include <sys/mman.h>
 #include <threads.h>
 
+#include "common/base/activity.h"
 #include "common/base/crash.h"
 
 /* Owned by the new thread. It is mapped, so the stack takes no memory until a crash. */
@@ -20,11 +24,13 @@ struct thread_start {
     void *(*run_posix)(void *data); /* one of the two is set */
     int (*run_c11)(void *data);
     void *data;
+    struct activity_scope scope;
 };
 
 static void end_thread(void *start)
 {
     sigaltstack(&(stack_t){.ss_flags = SS_DISABLE}, NULL);
+    activity_leave(&((struct thread_start *)start)->scope);
     munmap(start, sizeof(struct thread_start));
 }
 
@@ -35,6 +41,7 @@ static void *run_thread(void *data)
 
     sigaltstack(&(stack_t){.ss_sp = start->signal_stack, .ss_size = CRASH_STACK_BYTES}, NULL);
     crash_unblock_signals();
+    activity_enter(&start->scope);
     pthread_cleanup_push(end_thread, start); /* the thread may end with pthread_exit */
     result = start->run_posix != NULL ? start->run_posix(start->data)
                                       : (void *)(intptr_t)start->run_c11(start->data);
@@ -56,6 +63,9 @@ static int create_thread(pthread_t *thread, const pthread_attr_t *attributes,
     start->run_posix = run_posix;
     start->run_c11 = run_c11;
     start->data = data;
+    const struct activity activity = activity_current();
+    if (activity_is_job(&activity) || activity_is_request(&activity))
+        start->scope.activity = activity;
     const int error = create(thread, attributes, run_thread, start);
     if (error != 0)
         munmap(start, sizeof *start);

@@ -11,6 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/crash.h"
@@ -280,13 +281,15 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
     struct apply_result *results = shell->results(shell->data, index, &results_max);
     struct tg_errmsg msg = {0};
     struct slice entry = slice_of(buf->base, buf->len);
+    const struct activity applying = {.kind = ACTIVITY_APPLY, .log_index = index};
     int err = 0;
     raft_fsm_watch_replay(shell, index);
     applying_index = index;
     if (rejected_entries_match(&shell->marks, index, entry))
         log_warn("raft", "skipped rejected entry index=%lu", (unsigned long)index);
     else
-        err = batch_apply(shell->state, entry, results, results_max, &count, &msg);
+        IN_ACTIVITY(applying,
+                    err = batch_apply(shell->state, entry, results, results_max, &count, &msg));
     applying_index = 0;
     if (err != 0) {
         if (err == TG_CORRUPT)

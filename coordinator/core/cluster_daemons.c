@@ -33,8 +33,10 @@ static void form_cluster(struct daemon *daemon)
     daemon_propose(daemon, &command, on_cluster_init, DAEMON_NO_ARG);
 }
 
-const struct daemon_type cluster_init_daemon = {
-    .size = sizeof(struct daemon), .period_ms = PERIOD_MS, .run = form_cluster};
+const struct daemon_type cluster_init_daemon = {.name = "cluster_init",
+                                                .size = sizeof(struct daemon),
+                                                .period_ms = PERIOD_MS,
+                                                .run = form_cluster};
 
 /* ---- limits ---- */
 
@@ -129,7 +131,8 @@ static void set_urgent_limits(struct daemon *daemon)
         set_limits(daemon);
 }
 
-const struct daemon_type limits_daemon = {.size = sizeof(struct limits_daemon),
+const struct daemon_type limits_daemon = {.name = "limits",
+                                          .size = sizeof(struct limits_daemon),
                                           .period_ms = PERIOD_MS,
                                           .run = set_limits,
                                           .after_batch = set_urgent_limits};
@@ -168,6 +171,7 @@ static void raise_feature_level(struct daemon *daemon)
     daemon_propose(daemon, &command, on_level_raised, DAEMON_NO_ARG);
 }
 
-const struct daemon_type feature_level_daemon = {.size = sizeof(struct feature_level_daemon),
+const struct daemon_type feature_level_daemon = {.name = "feature_level",
+                                                 .size = sizeof(struct feature_level_daemon),
                                                  .period_ms = PERIOD_MS,
                                                  .run = raise_feature_level};

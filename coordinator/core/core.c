@@ -234,6 +234,7 @@ void coordinator_core_tick(struct coordinator_core *core)
     members_calls_set_disk(core->dispatch.members, core->dispatch.disk,
                            core->dispatch.disk_free_bytes);
     core->status.alarms = core->dispatch.alarms;
+    core->status.activities = core->dispatch.activities;
     memcpy(core->peers.table.own.zone, core->dispatch.zone, sizeof core->dispatch.zone);
     status_source_tick(&core->status);
     core_peers_tick(core);

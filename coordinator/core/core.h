@@ -53,7 +53,7 @@ struct coordinator_env {
 };
 
 /* Must not move after init. The owner may read it, and sets the fields of `dispatch` that describe the
- * process: workers, in_cluster, the disk, alarms, mysql_port and zone. */
+ * process: workers, in_cluster, the disk, alarms, activities, mysql_port and zone. */
 struct coordinator_core {
     struct coordinator_core_options options;
     struct coordinator_env env;

@@ -131,5 +131,8 @@ static void run(struct daemon *daemon)
     }
 }
 
-const struct daemon_type probe_daemon = {
-    .size = sizeof(struct probe_daemon), .period_ms = PERIOD_MS, .run = run, .checks_log = true};
+const struct daemon_type probe_daemon = {.name = "probe",
+                                         .size = sizeof(struct probe_daemon),
+                                         .period_ms = PERIOD_MS,
+                                         .run = run,
+                                         .checks_log = true};

@@ -14,6 +14,7 @@
 
 #include "common/base/address.h"
 #include "common/base/callback_account.h"
+#include "common/base/crash_history.h"
 #include "common/base/disk_space.h"
 #include "common/base/log.h"
 #include "common/base/machine.h"
@@ -457,6 +458,7 @@ int coordinator_run(const struct coordinator_options *options)
     int err;
 
     c.options = options;
+    c.crashes = crash_history_keep(options->data_dir, clock_wall_us(clock_system()));
     c.lock = -1;
     c.handlers.phase = STATUS_DISCOVERING;
     init_memory(&c);

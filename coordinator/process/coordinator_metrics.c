@@ -88,6 +88,7 @@ static void update_alarms(struct coordinator *c, const struct raft_node_stats *r
                                   .disk_reserve_bytes = raft->disk_reserve_bytes};
     alarm_inputs_read_metrics(&inputs, clock_wall_us(dispatch->clock));
     dispatch->alarms = alarms_update(&c->alarm_history, &inputs, now_ms);
+    activity_report_set_crashes(&dispatch->activities, c->crashes, clock_wall_us(dispatch->clock));
     c->alarms_due_ms = now_ms + 1000;
 }
 
@@ -368,6 +369,7 @@ void coordinator_metrics_refresh(void *data)
     struct raft_node_stats raft;
 
     raft_node_stats(c->raft, &raft);
+    crash_history_refresh_metrics(c->crashes, clock_wall_us(clock_system()));
     metric_set(metric_gauge("tidegate_build_info", "always 1; the label is the program's version",
                             &(struct metric_label){"version", TIDEGATE_VERSION}, 1),
                1);

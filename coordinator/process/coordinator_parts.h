@@ -67,6 +67,7 @@ struct coordinator {
     table_id count_next; /* where the current pass continues; 0 if there is none */
     struct alarm_history alarm_history;
     uint64_t alarms_due_ms;
+    const struct crash_history *crashes;
 
     bool stopping;
     unsigned stop_pending; /* pending shutdown steps: servers, leadership transfer */

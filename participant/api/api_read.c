@@ -223,6 +223,7 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
                              .drain = drain,
                              .stop = read_stream_stop(read->stream),
                              .user = fair_share_user(read->user),
+                             .user_name = read->user,
                              .data = read};
     read_stream_on_stop(read->stream, on_stop, service);
     struct read_work *work = read_start(service, &read->request, &sink, on_done);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/leader/leader_client.h"
 #include "common/proto/message.h"
@@ -383,10 +384,8 @@ static void handle_sql(struct rpc_handlers *handlers, struct rpc_request *reques
         sql_service_handle(handlers->sql, request);
 }
 
-void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
+static void handle(struct rpc_handlers *handlers, struct rpc_request *request)
 {
-    struct rpc_handlers *handlers = ctx;
-
     switch (rpc_request_type(request)) {
     case MSG_PUBLISH:
     case MSG_ANNOUNCE:
@@ -461,4 +460,12 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
         rpc_request_fail(request, TG_UNSUPPORTED, "unknown request type");
         break;
     }
+}
+
+void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
+{
+    const struct message_info *message = message_find(rpc_request_type(request));
+
+    IN_ACTIVITY(activity_of_node(ACTIVITY_RPC, message != NULL ? message->name : NULL),
+                handle(ctx, request));
 }

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/completion.h"
 #include "common/base/doris_status.h"
@@ -640,7 +641,8 @@ static void on_worker_done(struct loop_call *post)
 
 static void start_worker(struct load *load)
 {
-    load->work = (struct thread_pool_item){.run = run_worker, .data = load};
+    load->work = (struct thread_pool_item){
+        .run = run_worker, .data = load, .activity = load->request.activity};
     load->post = (struct loop_call){.run = on_worker_done, .data = load};
     int err = thread_pool_submit(load->pipeline.context->workers, &load->work);
     if (err != 0) {
@@ -838,7 +840,7 @@ static void enter(struct load *load, enum load_phase state)
     if (load->timer != NULL)
         loop_timer_stop(load->timer);
     load->state = state;
-    states[state].action(load);
+    IN_ACTIVITY(load->request.activity, states[state].action(load));
 }
 
 static void on_stop(struct live_request *live)
@@ -910,6 +912,9 @@ struct load *load_start(struct load_context *context, const struct load_request 
     struct load *load = tg_must_calloc(1, sizeof *load);
 
     load->request = *request;
+    if (request->activity.kind == ACTIVITY_NONE)
+        load->request.activity =
+            activity_of_user(ACTIVITY_LOAD, request->user, request->db, request->table);
     load->turn = (struct loop_waiter){.run = on_turn, .data = load};
     load->started_ms = clock_monotonic_ms(context->clock);
     load->state_deadline_ms = load->started_ms + request->options->timeout_ms;

@@ -31,6 +31,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/activity.h"
 #include "common/base/clock.h"
 #include "common/base/memory_account.h"
 #include "common/catalog/auto_values.h"
@@ -162,6 +163,7 @@ struct load_request {
     const char *table;
     const char *user;
     const char *peer;             /* the client's address; may be NULL */
+    struct activity activity;     /* of the job or statement that it belongs to, or zeroed */
     struct load_options *options; /* the load sets their time zones and exactness */
     struct load_source *source;   /* read by the worker */
     uint64_t size_hint;           /* input bytes, or 0 if unknown */

@@ -14,11 +14,13 @@ static void run_task(void *data)
 void load_task_start(struct load_task *task, struct thread_pool *helpers, int (*run)(void *data),
                      void *data)
 {
-    *task = (struct load_task){
-        .run = run,
-        .data = data,
-        .work = {.run = run_task, .data = task, .account = memory_account_current()},
-        .completion = COMPLETION_INIT};
+    *task = (struct load_task){.run = run,
+                               .data = data,
+                               .work = {.run = run_task,
+                                        .data = task,
+                                        .account = memory_account_current(),
+                                        .activity = activity_current()},
+                               .completion = COMPLETION_INIT};
     if (helpers != NULL && thread_pool_submit(helpers, &task->work) == 0) {
         task->helpers = helpers;
         return;

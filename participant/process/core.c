@@ -19,6 +19,14 @@
 
 /* ---- heartbeats ---- */
 
+static void report_activities(const struct participant_env *env, struct activity_report *report)
+{
+    if (env->crashes != NULL)
+        activity_report_set_crashes(report, env->crashes, clock_wall_us(env->clock));
+    report->stall_count = activity_find_stalls((uint32_t)env->options->stall_report_s,
+                                               report->stalls, ACTIVITY_STALLS_MAX);
+}
+
 static int fill_heartbeat(void *data, struct msg_heartbeat *message)
 {
     struct participant_core *core = data;
@@ -65,11 +73,20 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     message->disk_reserve_bytes = core->heartbeat.disk_reserve_bytes;
     message->seen = core->heartbeat.presented = store_log_points(core->store);
     message->alarms = atomic_load(&core->heartbeat.alarms);
+    report_activities(&core->env, &message->activities);
     strcpy(message->program_version, TIDEGATE_VERSION);
     if (err == 0)
         compactor_report(core->compactor, message);
     peer_monitor_report(&core->monitor, &message->evidence);
     indexer_report(core->indexer, message);
+    return err;
+}
+
+static int prepare_heartbeat(void *core, struct msg_heartbeat *message)
+{
+    int err;
+
+    IN_ACTIVITY(activity_of_node(ACTIVITY_HEARTBEAT, NULL), err = fill_heartbeat(core, message));
     return err;
 }
 
@@ -199,7 +216,7 @@ int participant_core_join(struct participant_core *core, struct registration_opt
     const struct participant_options *options = core->env.options;
     const struct registration_hooks hooks = {.save = save_identity,
                                              .joined = on_joined,
-                                             .fill = fill_heartbeat,
+                                             .fill = prepare_heartbeat,
                                              .on_heartbeat_reply = on_heartbeat_response,
                                              .fenced = on_fenced,
                                              .data = core};

@@ -25,8 +25,9 @@ struct participant_env {
     struct loop *loop;                         /* timers, and connections to other nodes */
     struct clock *clock;
     struct random_source *random;
-    struct memory_budget *memory;   /* the node's */
-    struct process_list *processes; /* may be NULL */
+    struct memory_budget *memory;        /* the node's */
+    struct process_list *processes;      /* may be NULL */
+    const struct crash_history *crashes; /* may be NULL */
     /* The node is registered and may serve clients. */
     void (*joined)(void *data);
     /* The leader has rejected this node, which must exit. */

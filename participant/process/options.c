@@ -157,6 +157,10 @@ const struct config_option participant_option_table[] = {
           NULL),
     NUMBER(scrub_interval_s, 0, 366ull * 86400, "86400",
            "Seconds between the starts of two corruption scans; 0 disables them.", NULL),
+    NUMBER(stall_report_s, 1, 86400, "300",
+           "Seconds after which the status reports a flush or a round of an export that makes no "
+           "progress.",
+           NULL),
 
     NUMBER(compaction_flush_rowsets, 0, 1024, "256",
            "Number of new rowsets at which a tablet sorts them into a run, or an eighth of it if "

@@ -76,6 +76,7 @@ struct participant_options {
     uint64_t clone_bytes_per_s;
     uint64_t scrub_bytes_per_s;
     uint64_t scrub_interval_s;
+    uint64_t stall_report_s;
 
     uint64_t compaction_flush_rowsets;
     uint64_t compaction_merge_runs;

@@ -12,9 +12,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/activity.h"
 #include "common/base/alarms.h"
 #include "common/base/callback_account.h"
 #include "common/base/clock_watch.h"
+#include "common/base/crash_history.h"
 #include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/memory_trim.h"
@@ -62,6 +64,7 @@ struct participant {
     struct api_load load;
     struct user_sync user_sync;
     struct alarm_history alarm_history;
+    const struct crash_history *crashes;
     struct clock_watch clock_watch;
     struct loop_timer *check_timer;
     struct watchdog *watchdog;
@@ -145,6 +148,7 @@ static void check_self(void *data)
 {
     check_clock(data);
     update_alarms(data);
+    activity_count_second();
 }
 
 /* ---- startup ---- */
@@ -156,6 +160,7 @@ static int open_core(struct participant *p, struct tg_errmsg *msg)
                                         .clock = clock_system(),
                                         .random = random_system(),
                                         .memory = &p->memory,
+                                        .crashes = p->crashes,
                                         .processes = guard_processes(p->api.login.guard),
                                         .joined = joined,
                                         .fenced = fenced,
@@ -393,6 +398,12 @@ static void refresh_metrics(void *data)
     metrics_set_gauge("tidegate_scrub_rate_bytes", "bytes that the scrubber may read per second",
                       scrub.bytes_per_s);
     metrics_set_gauge("tidegate_scrub_tablet", "tablet being scrubbed, 0 if idle", scrub.tablet);
+    struct activity_stall stalls[ACTIVITY_STALLS_MAX];
+    metrics_set_gauge(
+        "tidegate_stalled_work",
+        "flushes and rounds of exports without progress for stall_report_s, up to 4",
+        activity_find_stalls((uint32_t)p->options->stall_report_s, stalls, ACTIVITY_STALLS_MAX));
+    crash_history_refresh_metrics(p->crashes, clock_wall_us(clock_system()));
     metric_set(metric_gauge("tidegate_build_info", "always 1; the label is the program's version",
                             &(struct metric_label){"version", TIDEGATE_VERSION}, 1),
                1);
@@ -625,6 +636,7 @@ int participant_run(const struct participant_options *options)
     int err;
 
     p.options = options;
+    p.crashes = crash_history_keep(options->data_dir, clock_wall_us(clock_system()));
     memory_budget_init_root(&p.memory, options->memory_bytes, memory_budget_default());
     memory_trim_configure(p.memory.limit);
     p.trim.budget = &p.memory;
@@ -637,7 +649,7 @@ int participant_run(const struct participant_options *options)
     if (err == 0)
         err = loop_on_stop_signal(p.loop, drain, &p);
     if (err == 0)
-        err = open_http_and_core(&p, &msg);
+        IN_ACTIVITY(activity_of_node(ACTIVITY_START, NULL), err = open_http_and_core(&p, &msg));
     if (err == 0) {
         open_api(&p);
         open_sql(&p);

@@ -99,10 +99,12 @@ int parallel_read_run(const struct table_reader_context *context, const struct t
     TG_CHECK(read->mode == READ_TABLET_ROWS && !read->in_key_order && read->tablets != NULL);
     TG_CHECK(read->limit == 0 && read->examined_max == 0);
     for (struct worker *w = p.workers; w < p.workers + THREADS_MAX; w++)
-        *w = (struct worker){
-            .shared = &p,
-            .work = {.run = read_tablets, .data = w, .account = memory_account_current()},
-            .done = COMPLETION_INIT};
+        *w = (struct worker){.shared = &p,
+                             .work = {.run = read_tablets,
+                                      .data = w,
+                                      .account = memory_account_current(),
+                                      .activity = activity_current()},
+                             .done = COMPLETION_INIT};
     read_tablets(&p.workers[0]);
     for (unsigned i = 0; i < p.worker_count; i++)
         completion_wait(&p.workers[i].done);

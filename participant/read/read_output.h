@@ -25,6 +25,7 @@ struct read_sink {
     /* If set, a scan passes its batches here and uses none of the callbacks above. An error ends it. */
     int (*rows)(void *data, const struct vector *columns, uint32_t count);
     uint64_t user;           /* from fair_share_user(), or 0 */
+    const char *user_name;   /* for the crash report; borrowed; may be NULL */
     const atomic_bool *stop; /* set to cancel the read */
     void *data;
 };

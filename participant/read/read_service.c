@@ -280,7 +280,7 @@ static void run_express(void *data)
     wake_express(service); /* more may be waiting */
     struct read_work *work = item->data;
     work->express = true;
-    execute(work);
+    IN_ACTIVITY(item->activity, execute(work));
 }
 
 static void schedule(struct read_work *work)
@@ -388,9 +388,11 @@ static void run_gets(struct batch *batch, bool on_loop)
         struct tg_errmsg ignored = {0};
         const uint64_t began_us = now_us;
         bool overflow = false;
+        int err;
 
-        int err = read_output_run(&local, work->request, &work->point, &work->sink, &work->rest,
-                                  &overflow, &ignored);
+        IN_ACTIVITY(work->item.activity,
+                    err = read_output_run(&local, work->request, &work->point, &work->sink,
+                                          &work->rest, &overflow, &ignored));
 
         work->succeeded = err == 0;
         now_us = clock_monotonic_us(clock_system());
@@ -744,6 +746,8 @@ static struct read_work *start(struct read_service *service, const struct read_r
                                .pinned = pinned,
                                .poll_deadline_ms = loop_now_ms(service->loop) + request->wait_ms,
                                .item = {.run = execute, .data = work, .user = sink->user}};
+    work->item.activity =
+        activity_of_user(ACTIVITY_READ, sink->user_name, request->db, request->table);
     msg_read_point_reply_init(&work->point);
     resolve(work);
     return work;

@@ -357,12 +357,16 @@ void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet
 {
     struct work *work = tg_must_calloc(1, sizeof *work);
 
-    *work = (struct work){.work = {.run = run_work, .data = work, .user = message->user},
-                          .pool = pool,
-                          .message = *message,
-                          .done = done,
-                          .data = data,
-                          .call = message->call};
+    *work = (struct work){
+        .work = {.run = run_work,
+                 .data = work,
+                 .user = message->user,
+                 .activity = activity_of_tablet(ACTIVITY_TABLET_READ, message->tablet)},
+        .pool = pool,
+        .message = *message,
+        .done = done,
+        .data = data,
+        .call = message->call};
     memset(message, 0, sizeof *message);
     pthread_mutex_lock(&pool->lock);
     DL_APPEND(pool->items, work);

@@ -208,7 +208,8 @@ static bool start(struct row_sink *s, bool has_all_rows)
     const uint64_t size_hint = has_all_rows ? s->csv.len : 0;
 
     s->request =
-        (struct load_request){.db = table->db,
+        (struct load_request){.activity = activity_current(),
+                              .db = table->db,
                               .table = table->name,
                               .user = s->ctx->session->user,
                               .options = &s->load_options,

@@ -161,6 +161,7 @@ int sql_cursor_start(struct sql_cursor *c, const struct sql_cursor_ops *ops,
                             .ops = ops,
                             .item = {.run = run, .data = c, .user = fair_share_user(session->user)},
                             .process = {.ops = &PROCESS_OPS, .data = c, .user = session->user}};
+    c->item.activity = activity_of_user(ACTIVITY_STATEMENT, session->user, NULL, NULL);
     c->item.account = sql_account(&c->work.ctx);
     const int err = thread_pool_submit(pool, &c->item);
     if (err == 0)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/fair_share.h"
@@ -284,6 +285,7 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
     const struct sql_session *session = work->ctx.session;
     const uint64_t time_us = moment.time_us;
 
+    activity_set_table(name->db, name->table);
     *table = (struct sql_table){.work = work};
     memcpy(table->db, name->db, sizeof table->db);
     memcpy(table->name, name->table, sizeof table->name);

@@ -99,6 +99,7 @@ static void run_load(struct task_call *call)
 
     call->request.db = call->task->order.db;
     call->request.user = call->task->order.owner;
+    call->request.activity = activity_current();
     call->request.interrupt = interrupt;
     call->request.done = on_loaded;
     call->request.data = call;

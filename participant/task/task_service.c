@@ -120,6 +120,18 @@ static void on_timer(void *data)
             service->sources[i].tick(service->sources[i].ctx);
 }
 
+static struct activity activity_of_order(const struct msg_task *order)
+{
+    static const enum activity_kind kinds[JOB_KINDS] = {[ROUTINE_LOAD] = ACTIVITY_ROUTINE_LOAD,
+                                                        [BROKER_LOAD] = ACTIVITY_BROKER_LOAD,
+                                                        [EXPORT_JOB] = ACTIVITY_EXPORT};
+    struct activity activity =
+        activity_of_user(kinds[order->kind], order->owner, order->db, order->name);
+
+    activity.job = order->job;
+    return activity;
+}
+
 /* Takes the order. Returns NULL if too many tasks wait. */
 static struct entry *start(struct task_service *service, struct msg_task *order)
 {
@@ -131,6 +143,7 @@ static struct entry *start(struct task_service *service, struct msg_task *order)
                        .service = service,
                        .job = {.run = run, .data = entry, .user = fair_share_user(order->owner)},
                        .post = {.run = on_ended, .data = entry}};
+    entry->job.activity = activity_of_order(order);
     *order = (struct msg_task){0};
     snprintf(entry->task.error_url_prefix, sizeof entry->task.error_url_prefix,
              "%s://%s/api/_load_error_log?file=", service->https ? "https" : "http",

@@ -30,6 +30,7 @@ import json
 import os
 import random
 import re
+import resource
 import shutil
 import signal
 import socket
@@ -500,6 +501,13 @@ class Node:
             yield point
         finally:
             write_atomically(file, file.read_text().replace(point.line, ""))
+
+    def crash_at(self, name):
+        """Makes this process abort, without a core file, at its next arrival at a failpoint."""
+        file = self.cluster.failpoint_file
+        assert file.exists(), "crash_at() needs a cluster with failpoints=True"
+        resource.prlimit(self.pid, resource.RLIMIT_CORE, (0, 0))
+        write_atomically(file, f"{file.read_text()}{name} crash 1 {self.pid}\n")
 
     def bug_report(self):
         """The first sanitizer report or failed assertion in the log, or None."""

@@ -219,4 +219,4 @@ static void release(struct daemon *daemon)
 }
 
 const struct daemon_type expiry_daemon = {
-    .size = sizeof(struct expiry_daemon), .run = run, .release = release};
+    .name = "expiry", .size = sizeof(struct expiry_daemon), .run = run, .release = release};

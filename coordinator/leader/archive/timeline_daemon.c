@@ -203,4 +203,4 @@ static void release(struct daemon *daemon)
 }
 
 const struct daemon_type timeline_daemon = {
-    .size = sizeof(struct timeline_daemon), .run = run, .release = release};
+    .name = "timeline", .size = sizeof(struct timeline_daemon), .run = run, .release = release};

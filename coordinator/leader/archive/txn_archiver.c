@@ -115,4 +115,4 @@ static void run(struct daemon *daemon)
 }
 
 const struct daemon_type txn_archiver = {
-    .size = sizeof(struct txn_archiver), .run = run, .after_batch = run};
+    .name = "txn_archiver", .size = sizeof(struct txn_archiver), .run = run, .after_batch = run};

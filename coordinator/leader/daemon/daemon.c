@@ -7,6 +7,7 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/proto/message.h"
 
@@ -60,13 +61,18 @@ static bool may_run(const struct daemon *daemon)
            (consensus->log_check == LOG_CURRENT || daemon->type->checks_log);
 }
 
+static struct activity activity_of(const struct daemon *daemon)
+{
+    return activity_of_node(ACTIVITY_DAEMON, daemon->type->name);
+}
+
 /* Sending can cancel an earlier request, whose callback may try to run the daemon again. */
 static void enter(struct daemon *daemon, void (*step)(struct daemon *daemon))
 {
     if (step == NULL || daemon->running || !may_run(daemon))
         return;
     daemon->running = true;
-    step(daemon);
+    IN_ACTIVITY(activity_of(daemon), step(daemon));
     daemon->running = false;
 }
 
@@ -115,7 +121,8 @@ static bool untrack(struct daemon_call *call)
 static void finish(struct daemon_call *call, int err, const char *error, const void *reply)
 {
     if (untrack(call))
-        call->replied(call->daemon, call->arg, err, error, reply);
+        IN_ACTIVITY(activity_of(call->daemon),
+                    call->replied(call->daemon, call->arg, err, error, reply));
     free(call);
 }
 
@@ -130,7 +137,7 @@ static void on_applied(struct consensus_request *request, int err,
     struct daemon_call *call = request->data;
 
     if (untrack(call) && call->applied != NULL)
-        call->applied(call->daemon, call->arg, err, result);
+        IN_ACTIVITY(activity_of(call->daemon), call->applied(call->daemon, call->arg, err, result));
     free(call);
 }
 

@@ -76,6 +76,7 @@ struct daemon {
 
 /* run and after_batch are called only on a leader whose log is current, and never from within each other. */
 struct daemon_type {
+    const char *name;   /* in crash reports and the status */
     size_t size;        /* of the daemon's struct */
     uint64_t period_ms; /* between runs; 0 to run on every tick */
     void (*run)(struct daemon *daemon);

@@ -178,6 +178,7 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     node->disk_total_bytes = message->disk_total_bytes;
     node->disk_reserve_bytes = message->disk_reserve_bytes;
     node->alarms = message->alarms;
+    node->activities = message->activities;
     node->evidence = message->evidence;
     memcpy(node->program_version, message->program_version, sizeof node->program_version);
     if (!was_low && is_disk_low(node))

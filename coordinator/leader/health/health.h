@@ -52,6 +52,7 @@ struct health_node {
     uint64_t disk_total_bytes;
     uint64_t disk_reserve_bytes; /* 0 if it does not say */
     uint32_t alarms;
+    struct activity_report activities;           /* from the last heartbeat */
     char program_version[PROGRAM_VERSION_BYTES]; /* "" if it does not say */
     uint64_t excluded_until_ms;                  /* receives no new replicas until then */
     uint64_t exclusion_ms; /* length of the last exclusion; 0 after a successful repair */

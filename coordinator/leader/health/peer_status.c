@@ -59,6 +59,7 @@ void peer_table_update(struct peer_table *peers, const struct msg_status_reply *
     peer->disk_free_bytes = status->disk_free_bytes;
     peer->log_check = status->log_check;
     peer->alarms = status->alarms;
+    peer->activities = status->activities;
     peer->feature_level = status->feature_level;
     peer->mysql_port = status->mysql_port;
     memcpy(peer->zone, status->zone, sizeof peer->zone);

@@ -49,6 +49,7 @@ struct peer_status {
     enum status_disk disk;
     uint64_t disk_free_bytes;
     uint32_t alarms;
+    struct activity_report activities;
     uint16_t mysql_port;
     char zone[NAME_BYTES]; /* "" if it has none, or has not responded since this node started */
     uint32_t feature_level;

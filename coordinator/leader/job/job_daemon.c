@@ -276,7 +276,7 @@ static void release(struct daemon *daemon)
 }
 
 const struct daemon_type job_daemon = {
-    .size = sizeof(struct job_daemon), .run = plan_jobs, .release = release};
+    .name = "job", .size = sizeof(struct job_daemon), .run = plan_jobs, .release = release};
 
 /* ---- Metrics ---- */
 

@@ -114,4 +114,4 @@ static void run(struct daemon *daemon)
 }
 
 const struct daemon_type members_daemon = {
-    .size = sizeof(struct members_daemon), .run = run, .after_batch = run};
+    .name = "members", .size = sizeof(struct members_daemon), .run = run, .after_batch = run};

@@ -264,4 +264,4 @@ static void release(struct daemon *daemon)
 }
 
 const struct daemon_type compare_daemon = {
-    .size = sizeof(struct compare_daemon), .run = run, .release = release};
+    .name = "compare", .size = sizeof(struct compare_daemon), .run = run, .release = release};

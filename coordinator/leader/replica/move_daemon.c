@@ -87,4 +87,4 @@ static void release(struct daemon *daemon)
 }
 
 const struct daemon_type move_daemon = {
-    .size = sizeof(struct move_daemon), .run = run, .release = release};
+    .name = "move", .size = sizeof(struct move_daemon), .run = run, .release = release};

@@ -195,7 +195,8 @@ static void release(struct daemon *daemon)
     free(d->spare);
 }
 
-const struct daemon_type precommit_daemon = {.size = sizeof(struct precommit_daemon),
+const struct daemon_type precommit_daemon = {.name = "precommit",
+                                             .size = sizeof(struct precommit_daemon),
                                              .period_ms = PERIOD_MS,
                                              .run = run,
                                              .release = release};

@@ -620,4 +620,4 @@ static void release(struct daemon *daemon)
 }
 
 const struct daemon_type repair_daemon = {
-    .size = sizeof(struct repair_daemon), .run = run, .release = release};
+    .name = "repair", .size = sizeof(struct repair_daemon), .run = run, .release = release};

@@ -135,4 +135,5 @@ static void run(struct daemon *daemon)
         d->next_pass_ms = view.now_ms + daemon->context->options.clean_interval_ms;
 }
 
-const struct daemon_type clean_daemon = {.size = sizeof(struct clean_daemon), .run = run};
+const struct daemon_type clean_daemon = {
+    .name = "clean", .size = sizeof(struct clean_daemon), .run = run};

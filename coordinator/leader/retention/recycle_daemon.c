@@ -18,4 +18,4 @@ static void run(struct daemon *daemon)
 }
 
 const struct daemon_type recycle_daemon = {
-    .size = sizeof(struct daemon), .period_ms = PERIOD_MS, .run = run};
+    .name = "recycle", .size = sizeof(struct daemon), .period_ms = PERIOD_MS, .run = run};

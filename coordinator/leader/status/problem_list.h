@@ -166,6 +166,14 @@ PROBLEM(replicas_differed, WARNING, ALARM_MISMATCH, "TidegateReplicasDiffer",
     "Replicas of a tablet returned different rows in the last six hours. That means a bug or faulty memory.",
     "Keep the logs. Those of this coordinator name the tablet and the participants.",
     "runbook.md#replicas-differ")
+PROBLEM(recent_crashes, WARNING, 0, "TidegateNodeCrashed",
+    "These nodes crashed in the last six hours. Each entry names the work that was running; if the same work appears several times, it is likely to crash a node again.",
+    "Save the lines with `ERROR crash` from the nodes' logs, and report them. Stop work that keeps crashing as the runbook describes.",
+    "runbook.md#a-node-keeps-crashing")
+PROBLEM(work_stalled, WARNING, 0, "TidegateWorkStalled",
+    "A flush or a round of an export has made no progress for stall_report_s. A stalled flush makes reads slower and finally delays loads; a stalled export falls behind.",
+    "Check the disks of these participants. If they work, restart the participants one at a time, and report the problem.",
+    "monitoring.md#tidegateworkstalled")
 PROBLEM(corruption_found, WARNING, ALARM_CORRUPTION, "TidegateCorruptionFound",
     "The scrubber found corrupt data on these participants in the last six hours. Other replicas repair it, if the table has any; otherwise those rows need a backup.",
     "Check the kernel log and the disk. If it happens again, use `tidegate node decommission`.",

@@ -19,6 +19,8 @@ struct node_facts {
     uint64_t disk_free_bytes;
     uint32_t alarms; /* enum alarm */
     enum slow_cause slow;
+    bool has_stalled_work;
+    bool has_crashed; /* recently; known even if the node is no longer online */
     /* Coordinators only. */
     bool votes, is_lagging, has_wrong_clock, has_diverged;
     /* Known even if the node is not online; see zone_risk.h. */
@@ -45,6 +47,8 @@ struct object_facts {
     /* Oversized tablets only, which also have a name. */
     uint32_t buckets; /* to recommend */
     char partition[NAME_BYTES];
+    /* Work that crashed a node or makes no progress. `name` and `detail` describe the work. */
+    bool has_crashed, is_stalled;
     /* Transactions and jobs only. */
     char *name;         /* owned: an id or a name */
     char *label;        /* owned; of a transaction, or NULL */

@@ -17,6 +17,7 @@
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/leader/replica/repair_daemon.h"
 #include "coordinator/leader/replica/replace_plan.h"
+#include "coordinator/leader/status/activity_status.h"
 #include "coordinator/leader/status/erasure_status.h"
 #include "coordinator/leader/status/job_losses.h"
 #include "coordinator/leader/txn/backpressure.h"
@@ -85,6 +86,34 @@ static bool answers_pings(const struct daemon_context *context, bool is_particip
     return false;
 }
 
+static struct node_activities activities_of_coordinator(const struct status_source *source,
+                                                        uint64_t id)
+{
+    const struct peer_status *peer = peer_table_find(source->context->peers, id);
+    struct node_activities node = {.role = "coordinator", .id = id};
+
+    if (id == source->context->self) {
+        node.report = &source->activities;
+    } else if (peer != NULL) {
+        node.report = &peer->activities;
+        node.age_s = (clock_monotonic_us(source->context->clock) - peer->received_us) / 1000000;
+    }
+    return node;
+}
+
+static struct node_activities activities_of_participant(const struct status_source *source,
+                                                        node_id id)
+{
+    const struct health_node *health = health_find(source->context->health, id);
+    struct node_activities node = {.role = "participant", .id = id};
+
+    if (health != NULL) {
+        node.report = &health->activities;
+        node.age_s = (clock_monotonic_ms(source->context->clock) - health->heartbeat_ms) / 1000;
+    }
+    return node;
+}
+
 static void add_coordinator(struct status_source *source, uint64_t id, const char *http, bool votes)
 {
     const struct daemon_context *context = source->context;
@@ -113,6 +142,7 @@ static void add_coordinator(struct status_source *source, uint64_t id, const cha
                              state_has_diverged(consensus_state(context->consensus), &peer->applied,
                                                 peer->gaps_hash);
     }
+    node->has_crashed = activity_has_recent_crash(activities_of_coordinator(source, id));
     node->has_wrong_clock =
         peer_table_check_clock(context->peers, id, clock_wall_us(context->clock), now_us) >=
         PEER_CLOCK_AHEAD;
@@ -150,7 +180,10 @@ static bool collect_participants(struct status_source *source, const struct part
             .is_full = node_set_has(&sets->full, i),
             .slow = health_slow_cause(source->context->health, info->node, now_ms),
             .disk_free_bytes = health != NULL ? health->disk_free_bytes : 0,
-            .alarms = health != NULL ? health->alarms : 0};
+            .alarms = health != NULL ? health->alarms : 0,
+            .has_stalled_work = health != NULL && health->activities.stall_count > 0,
+            .has_crashed =
+                activity_has_recent_crash(activities_of_participant(source, info->node))};
         struct node_facts *old = &facts->participants[i];
 
         memcpy(node.http, info->http, sizeof node.http);
@@ -164,8 +197,9 @@ static bool collect_participants(struct status_source *source, const struct part
                           node_set_has(&pinged, i) ||
                           health_has_lease(source->context->health, info->node, now_ms);
         node.silent_s = health_heartbeat_age_ms(source->context->health, info->node, now_ms) / 1000;
-        changed |=
-            old->id != node.id || old->is_online != node.is_online || old->is_full != node.is_full;
+        changed |= old->id != node.id || old->is_online != node.is_online ||
+                   old->is_full != node.is_full || old->has_crashed != node.has_crashed ||
+                   old->has_stalled_work != node.has_stalled_work;
         *old = node;
     }
     return changed;
@@ -211,20 +245,31 @@ static void add_zone_risks(struct status_facts *facts, const struct zone_risk *r
 
 /* Copies the strings of the object. Each is about as small as its object in the state, so
  * state_memory_max bounds their sum. */
+static void append_object(struct status_source *source, const char *name,
+                          struct object_facts object)
+{
+    struct status_facts *facts = &source->facts;
+
+    if (facts->object_count == source->capacity) {
+        source->capacity = MAX(16, 2 * source->capacity);
+        facts->objects = tg_must_reallocarray(facts->objects, source->capacity, sizeof object);
+    }
+    object.name = name != NULL ? tg_must_strdup(name) : NULL;
+    object.label = object.label != NULL ? tg_must_strdup(object.label) : NULL;
+    object.detail = object.detail != NULL ? tg_must_strdup(object.detail) : NULL;
+    facts->objects[facts->object_count++] = object;
+}
+
+/* Appends the object under the names of its database and its table. */
 static void add_object(struct status_source *source, const struct catalog *catalog,
                        db_id db_of_object, const struct table *table, const char *name,
                        struct object_facts object)
 {
     const struct database *db = catalog_stored_database(catalog, db_of_object);
-    struct status_facts *facts = &source->facts;
 
     /* An export is withdrawn even after a purge, and keeps its files. */
     if (db == NULL && !object.export_fails && !object.is_erasure_overdue)
         return;
-    if (facts->object_count == source->capacity) {
-        source->capacity = MAX(16, 2 * source->capacity);
-        facts->objects = tg_must_reallocarray(facts->objects, source->capacity, sizeof object);
-    }
     if (db != NULL)
         (void)snprintf(object.db, sizeof object.db, "%s", db->name);
     else
@@ -232,10 +277,7 @@ static void add_object(struct status_source *source, const struct catalog *catal
     if (object.table[0] == '\0')
         (void)snprintf(object.table, sizeof object.table, "%s", table != NULL ? table->name : "*");
     object.is_for_admins |= !table_is_live(table) || db_of_object == SYSTEM_DB_ID;
-    object.name = name != NULL ? tg_must_strdup(name) : NULL;
-    object.label = object.label != NULL ? tg_must_strdup(object.label) : NULL;
-    object.detail = object.detail != NULL ? tg_must_strdup(object.detail) : NULL;
-    facts->objects[facts->object_count++] = object;
+    append_object(source, name, object);
 }
 
 static bool has_defect(const struct table_health *health)
@@ -690,6 +732,28 @@ static void collect_jobs(struct status_source *source, const struct state *state
                     (struct object_facts){.has_failed = true});
 }
 
+static void add_activity(void *source, const struct object_facts *object)
+{
+    append_object(source, object->name, *object);
+}
+
+static void collect_activities(struct status_source *source, const struct state *state)
+{
+    const struct status_facts *facts = &source->facts;
+
+    for (uint32_t i = 0; i < facts->coordinator_count; i++)
+        activity_each_crash(state, activities_of_coordinator(source, facts->coordinators[i].id),
+                            add_activity, source);
+    for (uint32_t i = 0; i < facts->participant_count; i++) {
+        const struct node_activities node =
+            activities_of_participant(source, (node_id)facts->participants[i].id);
+
+        activity_each_crash(state, node, add_activity, source);
+        if (facts->participants[i].is_online)
+            activity_each_stall(state, node, add_activity, source);
+    }
+}
+
 const struct status_facts *status_source_facts(struct status_source *source)
 {
     const struct daemon_context *context = source->context;
@@ -740,6 +804,7 @@ const struct status_facts *status_source_facts(struct status_source *source)
     collect_replaceable(source, state, now_ms);
     collect_txns(source, state, consensus->ops->elapsed_ms(consensus));
     collect_jobs(source, state, consensus->ops->elapsed_ms(consensus));
+    collect_activities(source, state);
     source->until_ms =
         now_ms + KEEP_MS_MIN + HASH_COUNT(state->catalog.tablets) / KEEP_TABLETS_PER_MS;
     return facts;

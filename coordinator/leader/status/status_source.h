@@ -12,9 +12,10 @@ struct status_source {
     const struct daemon_context *context;
     struct daemon *const *jobs;    /* *jobs may be NULL */
     struct daemon *const *repairs; /* likewise */
-    enum status_disk disk;         /* these three describe this coordinator */
+    enum status_disk disk;         /* these four describe this coordinator */
     uint64_t disk_free_bytes;
     uint32_t alarms;
+    struct activity_report activities;
 
     /* Private; starts zeroed. */
     struct status_facts facts;

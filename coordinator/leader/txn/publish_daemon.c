@@ -898,7 +898,8 @@ static void release(struct daemon *daemon)
     answer_reads(d->reads);
 }
 
-const struct daemon_type publish_daemon = {.size = sizeof(struct publish_daemon),
+const struct daemon_type publish_daemon = {.name = "publish",
+                                           .size = sizeof(struct publish_daemon),
                                            .run = run,
                                            .after_batch = after_batch,
                                            .release = release};

@@ -59,4 +59,4 @@ static void run(struct daemon *daemon)
 }
 
 const struct daemon_type sweep_daemon = {
-    .size = sizeof(struct daemon), .period_ms = SWEEP_MS, .run = run};
+    .name = "sweep", .size = sizeof(struct daemon), .period_ms = SWEEP_MS, .run = run};

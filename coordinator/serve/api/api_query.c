@@ -278,7 +278,11 @@ static void parse_later(struct http_statement *s)
         &(struct memory_account_options){.budget = frontend->options.memory, .user = user});
     s->parsed = (struct loop_call){.run = on_parsed, .data = s};
     s->work = (struct thread_pool_item){
-        .run = parse_on_worker, .data = s, .user = user, .account = s->account};
+        .run = parse_on_worker,
+        .data = s,
+        .user = user,
+        .account = s->account,
+        .activity = activity_of_user(ACTIVITY_STATEMENT, s->request->user.user, NULL, NULL)};
     s->is_parsing = thread_pool_submit(frontend->sql_workers, &s->work) == 0;
     if (!s->is_parsing)
         api_respond_call_error(s->request, TG_BUSY, "too many statements are waiting; retry later");

@@ -399,7 +399,11 @@ static void start_work(void *data)
     struct connection *c = data;
 
     c->worked = (struct loop_call){.run = on_worked, .data = c};
-    c->work = (struct thread_pool_item){.run = work, .data = c, .user = c->client.user};
+    c->work = (struct thread_pool_item){
+        .run = work,
+        .data = c,
+        .user = c->client.user,
+        .activity = activity_of_user(ACTIVITY_STATEMENT, c->session.sql.user, NULL, NULL)};
     c->is_working = thread_pool_submit(c->server->workers, &c->work) == 0;
     if (!c->is_working) {
         mysql_session_worked(&c->session);

@@ -202,7 +202,9 @@ void op_run(const struct op_context *context, const struct msg_query *message, o
     call->dialect = message->dialect;
     memcpy(call->time_zone, message->time_zone, sizeof call->time_zone);
     call->wants_result = message->wants_result;
-    const int err = buf_cstr(&call->text) != NULL ? start(call, message, &msg) : TG_NOMEM;
+    int err = TG_NOMEM;
+    if (buf_cstr(&call->text) != NULL)
+        IN_ACTIVITY(op_activity(call), err = start(call, message, &msg));
     if (err != 0)
         op_fail(call, err, &msg);
 }

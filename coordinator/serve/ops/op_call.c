@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
 #include "coordinator/machine/apply/recycle_bin.h"
@@ -290,13 +291,26 @@ int op_check_truncation(const struct op_call *call, uint64_t rows, const char *n
     return 0;
 }
 
+struct activity op_activity(const struct op_call *call)
+{
+    return activity_of_user(ACTIVITY_OPERATION, call->user, call->db, call->table);
+}
+
+static int run_step(struct op_call *call, op_step *step, struct tg_errmsg *msg)
+{
+    int err;
+
+    IN_ACTIVITY(op_activity(call), err = step(call, msg));
+    return err;
+}
+
 /* ---- Workers ---- */
 
 /* Workers can be faster than the loop, so a result is charged or freed before it waits there. */
 static int run_work(void *data)
 {
     struct op_call *call = data;
-    int err = call->work(call, &call->work_msg);
+    int err = run_step(call, call->work, &call->work_msg);
 
     if (err == 0)
         err = hold(call, &call->work_msg);
@@ -310,7 +324,7 @@ static void on_worked(void *data, int err)
     struct op_call *call = data;
     struct tg_errmsg msg = call->work_msg;
 
-    if (err != 0 || (err = call->after_work(call, &msg)) != 0)
+    if (err != 0 || (err = run_step(call, call->after_work, &msg)) != 0)
         op_fail(call, err, &msg);
 }
 
@@ -422,7 +436,7 @@ static void resume(void *data, int err, const struct tg_errmsg *error)
     struct op_call *call = data;
     struct tg_errmsg msg = *error;
 
-    if (err != 0 || (err = call->after_barrier(call, &msg)) != 0)
+    if (err != 0 || (err = run_step(call, call->after_barrier, &msg)) != 0)
         op_fail(call, err, &msg);
 }
 

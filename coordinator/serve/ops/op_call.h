@@ -3,6 +3,7 @@
 #ifndef TG_COORDINATOR_SERVE_OPS_OP_CALL_H
 #define TG_COORDINATOR_SERVE_OPS_OP_CALL_H
 
+#include "common/base/activity.h"
 #include "common/operation/operation.h"
 #include "coordinator/leader/archive/txn_search.h"
 #include "coordinator/serve/ops/op.h"
@@ -21,6 +22,9 @@ typedef int op_step(struct op_call *call, struct tg_errmsg *msg);
 /* Runs on a worker. It may change the call, but must not complete it or use its context, except
  * for the budget. */
 typedef int op_work(struct op_call *call, struct tg_errmsg *msg);
+
+/* The activity in which the steps of a call run. */
+struct activity op_activity(const struct op_call *call);
 
 /* A table or view that a new view reads. It has only its names until it is looked up. */
 struct view_source {

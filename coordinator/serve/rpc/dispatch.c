@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/activity.h"
 #include "coordinator/leader/health/ready_check.h"
 #include "coordinator/serve/rpc/dispatch_request.h"
 
@@ -91,6 +92,7 @@ static void handle_status(struct dispatch_request *request)
     reply->disk_free_bytes = dispatch->disk_free_bytes;
     reply->log_check = (uint8_t)dispatch->consensus->log_check;
     reply->alarms = dispatch->alarms;
+    reply->activities = dispatch->activities;
     strcpy(reply->program_version, TIDEGATE_VERSION);
     reply->feature_level = dispatch->feature_level;
     reply->mysql_port = dispatch->mysql_port;
@@ -280,5 +282,6 @@ void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice header
     request->done = done;
     request->data = data;
     if (!needs_current_log(type, request->message) || dispatch_check_log(request))
-        handlers[type].run(request);
+        IN_ACTIVITY(activity_of_node(ACTIVITY_RPC, message_find(type)->name),
+                    handlers[type].run(request));
 }

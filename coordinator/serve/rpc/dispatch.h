@@ -61,6 +61,7 @@ struct dispatch {
     bool in_cluster;               /* the data directory belongs to a cluster */
     enum status_disk disk;         /* free space on the local disk */
     uint64_t disk_free_bytes;
+    struct activity_report activities;
     uint32_t alarms;              /* see common/base/alarms.h */
     struct status_source *status; /* NULL disables the status */
     uint64_t self;

@@ -544,7 +544,11 @@ static void submit(struct sql_call *call, void (*work)(void *data))
     if (call->ctx.account == NULL)
         call->ctx.account = memory_account_open(&options);
     call->work = (struct thread_pool_item){
-        .run = work, .data = call, .user = options.user, .account = call->ctx.account};
+        .run = work,
+        .data = call,
+        .user = options.user,
+        .account = call->ctx.account,
+        .activity = activity_of_user(ACTIVITY_STATEMENT, call->open.session.user, NULL, NULL)};
     int err = thread_pool_submit(call->frontend->sql_workers, &call->work);
     if (err != 0) {
         sql_fail(&call->ctx, err, "too many statements are waiting; retry later");

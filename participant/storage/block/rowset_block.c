@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/endian.h"
@@ -264,6 +265,7 @@ static uint64_t check_column(const struct block *block, const struct block_colum
 int block_open(struct block *block, const void *data, size_t len, struct tg_errmsg *msg)
 {
     const uint8_t *bytes = data;
+    activity_note_progress();
     *block = (struct block){0};
     if (len < BLOCK_HEADER_BYTES + ENTRY_BYTES + BLOCK_TRAILER_BYTES || len > BLOCK_BYTES_MAX)
         return tg_fail(msg, TG_CORRUPT, "block: invalid length %zu", len);

@@ -32,6 +32,7 @@
 #include <sys/param.h>
 #include <utlist.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
@@ -237,12 +238,21 @@ static struct compaction begin_work(struct compactor *c, tablet_id tablet)
     return work;
 }
 
+static void prepare_flush(struct compaction *work)
+{
+    FAILPOINT("compact.before_flush");
+    compaction_prepare_flush(work);
+}
+
 /* Called without the lock. Returns true if a flush could not take the whole tail. */
 static bool commit_flushes(struct compactor *c, struct compaction *works, uint32_t count)
 {
+    /* One transaction commits them all, so several tablets are not told apart. */
+    const tablet_id only_tablet = count == 1 ? works->state.tablet : 0;
     bool more = false;
 
-    compaction_commit_flushes(works, count);
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, only_tablet),
+                compaction_commit_flushes(works, count));
     pthread_mutex_lock(&c->lock);
     for (struct compaction *work = works; work < works + count; work++) {
         struct tablet_work *tablet = compactor_tablet(c, work->state.tablet);
@@ -279,8 +289,7 @@ static bool flush_tablets(struct compactor *c, const struct tablet_work *list)
         tablet_set_note_tail_read(c->options.tablets, list->id, false);
         *work = begin_work(c, list->id);
         work->batch = batch;
-        FAILPOINT("compact.before_flush");
-        compaction_prepare_flush(work);
+        IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, work->state.tablet), prepare_flush(work));
         bytes += work->written_bytes;
         if (++prepared < TABLET_COMMITS_MAX && bytes < RUN_WRITE_BYTES)
             continue;
@@ -299,7 +308,9 @@ static void collect_garbage(struct compactor *c)
         tablet_set_run_stats(c->options.tablets).garbage_parts == 0)
         return;
     pthread_mutex_unlock(&c->lock);
-    int err = tablet_set_collect_garbage(c->options.tablets);
+    int err;
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_GC, 0),
+                err = tablet_set_collect_garbage(c->options.tablets));
     pthread_mutex_lock(&c->lock);
     if (err != 0)
         log_warn("compact", "delete_failed error=%s", tg_err_name(err));
@@ -577,7 +588,8 @@ static void run_large_merge(void *data)
     uint64_t waiting;
 
     pthread_mutex_lock(&c->lock);
-    run_merge(c, tablet, &large->work, large->plan);
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_COMPACTION, tablet->id),
+                run_merge(c, tablet, &large->work, large->plan));
     tablet->large_last = 0;
     if (large->ends_lag)
         tablet->garbage_bytes = tablet->lag_bytes = 0;
@@ -730,7 +742,9 @@ static void run_visit(void *data)
     tablet->revisit = false;
     tablet->in_visit = true;
     struct compaction work = begin_work(c, tablet->id);
-    const struct visit visit = visit_to_merge(c, tablet, &work);
+    struct visit visit;
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_COMPACTION, tablet->id),
+                visit = visit_to_merge(c, tablet, &work));
     tablet_state_close(&work.state);
     tablet->in_visit = false;
     if (visit.worked && tablet->large_prev != NULL)

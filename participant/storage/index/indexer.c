@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
@@ -98,7 +99,9 @@ static void visit(struct indexer *x, struct indexed_tablet *tablet)
 
     shared->refs++;
     pthread_mutex_unlock(&x->lock);
-    int err = index_build_tablet(&x->build, tablet->id, &shared->plan, &layout, &msg);
+    int err;
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_INDEX, tablet->id),
+                err = index_build_tablet(&x->build, tablet->id, &shared->plan, &layout, &msg));
     if (err != 0 && err != TG_CANCELED) {
         atomic_fetch_add(&x->failures, 1);
         log_warn("index", "build_failed tablet=%lu error=%s reason=%s", tablet->id,

@@ -477,7 +477,8 @@ void clone_source_serve(struct clone_source *source, node_id node, uint16_t type
                           .data = data};
     int err = record_decode(message_find(type)->request, header, &r->ref);
     if (err == 0)
-        err = r->ref.source == node ? thread_pool_submit(source->pool, &r->work) : TG_FENCED;
+        r->work.activity = activity_of_tablet(ACTIVITY_CLONE_SOURCE, r->ref.tablet);
+    err = r->ref.source == node ? thread_pool_submit(source->pool, &r->work) : TG_FENCED;
     if (err != 0)
         finish(r, err);
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
@@ -176,7 +177,11 @@ static void start_workers(struct cloner *cloner)
         worker->cloner = cloner;
         worker->yields = worker->count > 0 && worker->works[0]->priority == PRIORITY_FIRST_ROUND &&
                          HASH_COUNT(cloner->works) > CLONER_YIELD_ROUNDS;
-        worker->item = (struct thread_pool_item){.run = run_worker, .data = worker};
+        const tablet_id only_tablet = worker->count == 1 ? worker->works[0]->tablet : 0;
+        worker->item =
+            (struct thread_pool_item){.run = run_worker,
+                                      .data = worker,
+                                      .activity = activity_of_tablet(ACTIVITY_CLONE, only_tablet)};
         /* Some threads always run, and the queue has room for every worker. */
         int err = worker->count > 0 ? thread_pool_submit(cloner->pool, &worker->item) : 0;
         TG_CHECK(err == 0 || atomic_load(&cloner->stop));
@@ -291,6 +296,7 @@ static int start_staged(struct cloner *cloner, const struct msg_clone_staged *me
         HASH_FIND(hh, cloner->works, &message->rowsets[i].tablet, sizeof(tablet_id), work);
         staged->skipped[i] = work != NULL && work->state != WORK_FINISHED;
     }
+    staged->item.activity = activity_of_tablet(ACTIVITY_CLONE, 0);
     staged->is_running = thread_pool_submit(cloner->pool, &staged->item) == 0;
     return staged->is_running ? 0 : TG_CLOSED;
 }
@@ -513,7 +519,12 @@ static uint64_t on_idle(void *data)
 
     expire_unfinished(cloner, clock_monotonic_ms(cloner->options.clock));
     expire_results(cloner, clock_monotonic_ms(cloner->options.clock));
-    return suspect != 0 && check_suspect(cloner, suspect) ? 0 : CLONER_IDLE_MS;
+    bool is_checked = false;
+
+    if (suspect != 0)
+        IN_ACTIVITY(activity_of_tablet(ACTIVITY_SCRUB, suspect),
+                    is_checked = check_suspect(cloner, suspect));
+    return is_checked ? 0 : CLONER_IDLE_MS;
 }
 
 struct cloner *cloner_open(const struct cloner_options *options)

@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
@@ -52,7 +53,8 @@ static void run_drop(void *data)
     struct gc *gc = drop->gc;
 
     if (!atomic_load(&gc->closing))
-        do_drop(gc, drop);
+        IN_ACTIVITY(activity_of_tablet(ACTIVITY_GC, drop->tablet ? drop->id : 0),
+                    do_drop(gc, drop));
     pthread_mutex_lock(&gc->lock);
     HASH_DEL(gc->pending[drop->tablet], drop);
     pthread_mutex_unlock(&gc->lock);

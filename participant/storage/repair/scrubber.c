@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/cond.h"
 #include "common/base/knob.h"
@@ -131,7 +132,7 @@ static void scrub_after(struct scrubber *scrubber, tablet_id tablet)
         }
         /* Otherwise a repair is pending. */
         if (corruption_list_find(scrubber->options.corruption, tablet) == 0)
-            scrub_tablet(scrubber, tablet);
+            IN_ACTIVITY(activity_of_tablet(ACTIVITY_SCRUB, tablet), scrub_tablet(scrubber, tablet));
     }
     /* Blocks that a sweep had to leave, because a clone held their tablet. */
     int err = shared_store_sweep(scrubber->options.store, 0, UINT64_MAX, NULL);

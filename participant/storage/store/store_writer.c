@@ -11,6 +11,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/completion.h"
@@ -428,7 +429,9 @@ static void *writer_main(void *data)
         struct store_work *batch = writer->first != NULL ? take_batch(writer) : NULL;
         last = writer->stopping && batch == NULL;
         pthread_mutex_unlock(&writer->lock);
-        const int err = commit_batch(writer, deferred, batch);
+        int err;
+        IN_ACTIVITY(activity_of_node(ACTIVITY_STORE_WRITE, NULL),
+                    err = commit_batch(writer, deferred, batch));
         if (err != 0 && !last)
             keep_deferred(writer, deferred);
         else if (deferred != NULL)

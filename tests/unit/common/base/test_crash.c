@@ -9,7 +9,9 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <threads.h>
@@ -17,6 +19,7 @@
 
 #include "common/base/check.h"
 #include "common/base/crash.h"
+#include "common/base/crash_history.h"
 #include "common/base/log.h"
 
 /* Defined by ASan and TSan, and by ASan alone. */
@@ -268,12 +271,164 @@ static void test_process_ends_if_its_log_blocks(void **state)
     assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
 }
 
+/* ---- activities ---- */
+
+static char folder[PATH_MAX];
+
+static int make_folder(void **state)
+{
+    const char *top = getenv("TMPDIR");
+
+    (void)state;
+    snprintf(folder, sizeof folder, "%s/tidegate-crash-XXXXXX", top != NULL ? top : "/tmp");
+    return mkdtemp(folder) == NULL;
+}
+
+static int remove_folder(void **state)
+{
+    struct crash_history history;
+
+    (void)state;
+    crash_history_read(&history, folder, 0);
+    unlink(history.path);
+    return rmdir(folder);
+}
+
+static struct crash_history read_history(void)
+{
+    struct crash_history history;
+
+    crash_history_read(&history, folder, 0);
+    return history;
+}
+
+static void abort_in_flush(void)
+{
+    crash_history_keep(folder, 0);
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 12), abort());
+}
+
+static void test_crash_names_and_records_its_activity(void **state)
+{
+    (void)state;
+    for (uint32_t crashes = 1; crashes <= CRASH_HISTORY_MAX + 2; crashes++) {
+        run(abort_in_flush);
+        const struct crash_history history = read_history();
+
+        assert_int_equal(count("crash activity work=\"flush of tablet 12\""), 1);
+        assert_int_equal(history.count, MIN(crashes, CRASH_HISTORY_MAX));
+        assert_int_equal(history.records[0].sequence, crashes - 1);
+        assert_int_equal(history.records[0].signal, SIGABRT);
+        assert_int_equal(history.records[0].activity.tablet, 12);
+    }
+}
+
+static void test_damaged_record_is_ignored(void **state)
+{
+    (void)state;
+    run(abort_in_flush);
+    run(abort_in_flush);
+    const int fd = open(read_history().path, O_WRONLY);
+    assert_int_equal(pwrite(fd, "x", 1, 100), 1);
+    close(fd);
+    assert_int_equal(read_history().count, 1);
+    assert_int_equal(read_history().records[0].sequence, 1);
+}
+
+static void wait_for_signal_of_child(void)
+{
+    if (fork() == 0) {
+        kill(getppid(), SIGABRT);
+        _exit(0);
+    }
+    for (;;)
+        pause();
+}
+
+static void get_signal_in_flush(void)
+{
+    crash_history_keep(folder, 0);
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 12), wait_for_signal_of_child());
+}
+
+static void test_sent_signal_blames_no_work(void **state)
+{
+    (void)state;
+    run(get_signal_in_flush);
+    assert_int_equal(count("fatal_signal"), 1);
+    assert_int_equal(count("crash activity"), 0);
+    assert_true(read_history().records[0].was_sent);
+    assert_int_equal(read_history().records[0].activity.kind, ACTIVITY_NONE);
+}
+
+static void blame_the_disk(const struct crash *crash)
+{
+    (void)crash;
+    _exit(4);
+}
+
+static void abort_on_bad_disk(void)
+{
+    crash_history_keep(folder, 0);
+    crash_add_check(blame_the_disk);
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 12), abort());
+}
+
+static void test_disk_fault_blames_no_work(void **state)
+{
+    (void)state;
+    assert_int_equal(WEXITSTATUS(run(abort_on_bad_disk)), 4);
+    assert_int_equal(count("crash activity"), 0);
+    assert_int_equal(read_history().count, 0);
+}
+
+static void *abort_thread(void *data)
+{
+    (void)data;
+    abort();
+}
+
+static void abort_on_new_thread(void)
+{
+    pthread_t thread;
+
+    pthread_create(&thread, NULL, abort_thread, NULL);
+    pthread_join(thread, NULL);
+}
+
+static void abort_on_thread_of_job(void)
+{
+    crash_history_keep(folder, 0);
+    IN_ACTIVITY(activity_of_user(ACTIVITY_ROUTINE_LOAD, "u", "d", "j"), abort_on_new_thread());
+}
+
+static void abort_on_thread_of_node(void)
+{
+    crash_history_keep(folder, 0);
+    IN_ACTIVITY(activity_of_node(ACTIVITY_START, NULL), abort_on_new_thread());
+}
+
+static void test_only_threads_of_jobs_and_requests_inherit(void **state)
+{
+    (void)state;
+    run(abort_on_thread_of_job);
+    assert_int_equal(count("work=\"Routine Load d.j\""), 1);
+    run(abort_on_thread_of_node);
+    assert_int_equal(count("crash activity"), 0);
+}
+
+#define TEST_IN_FOLDER(test) cmocka_unit_test_setup_teardown(test, make_folder, remove_folder)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_failed_check_has_its_callers),
         cmocka_unit_test(test_asan_reports_too),
         cmocka_unit_test(test_simultaneous_crashes_give_one_whole_report),
+        TEST_IN_FOLDER(test_crash_names_and_records_its_activity),
+        TEST_IN_FOLDER(test_damaged_record_is_ignored),
+        TEST_IN_FOLDER(test_sent_signal_blames_no_work),
+        TEST_IN_FOLDER(test_disk_fault_blames_no_work),
     };
     /* A sanitizer replaces malloc, the creation of threads and the delivery of signals. */
     const struct CMUnitTest unsanitized_tests[] = {
@@ -282,6 +437,7 @@ int main(void)
         cmocka_unit_test(test_bad_addresses_of_code),
         cmocka_unit_test(test_crash_in_the_handler_keeps_the_first_signal),
         cmocka_unit_test(test_process_ends_if_its_log_blocks),
+        TEST_IN_FOLDER(test_only_threads_of_jobs_and_requests_inherit),
     };
 
     sigaction(SIGSEGV, NULL, &initial_action);

@@ -94,6 +94,10 @@ static void expect_problems_of_nodes(void)
     CASE(c[1].is_lagging = true, FINE " coordinator_lagging");
     CASE(c[1].has_wrong_clock = true, FINE " clock_skew");
     CASE(p[1].is_online = false, FINE " participant_down");
+    CASE((c[1].has_crashed = true, c[1].is_online = false),
+         FINE " coordinator_down recent_crashes");
+    CASE(p[1].has_stalled_work = true, FINE " work_stalled");
+    CASE((p[1].has_stalled_work = true, p[1].is_online = false), FINE " participant_down");
     CASE((p[1].lacks_zone = true, p[1].is_online = false),
          FINE " participant_down zone_loss_stops_loads");
     assert_non_null(strstr(json, "\"id\":2,\"http\":\"\",\"condition\":\"no_zone\""));

@@ -1,0 +1,231 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the stack of activities of each thread, and the table of those that are watched. */
+#include "common/base/activity.h"
+
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/check.h"
+
+static const char *const kind_names[ACTIVITY_KINDS] = {
+    [ACTIVITY_NONE] = "unknown work",
+    [ACTIVITY_FLUSH] = "flush",
+    [ACTIVITY_COMPACTION] = "compaction",
+    [ACTIVITY_INDEX] = "indexing",
+    [ACTIVITY_SCRUB] = "scrub",
+    [ACTIVITY_CLONE] = "clone",
+    [ACTIVITY_CLONE_SOURCE] = "serving a clone",
+    [ACTIVITY_GC] = "garbage collection",
+    [ACTIVITY_ROUTINE_LOAD] = "Routine Load",
+    [ACTIVITY_BROKER_LOAD] = "Broker Load",
+    [ACTIVITY_EXPORT] = "export",
+    [ACTIVITY_LOAD] = "load",
+    [ACTIVITY_READ] = "read",
+    [ACTIVITY_TABLET_READ] = "remote read",
+    [ACTIVITY_STATEMENT] = "statement",
+    [ACTIVITY_OPERATION] = "operation",
+    [ACTIVITY_DAEMON] = "daemon",
+    [ACTIVITY_RPC] = "RPC",
+    [ACTIVITY_APPLY] = "applying log index",
+    [ACTIVITY_HEARTBEAT] = "heartbeat",
+    [ACTIVITY_STORE_WRITE] = "write to the store",
+    [ACTIVITY_START] = "start-up",
+};
+
+/* ---- values ---- */
+
+/* `to` is zeroed. */
+static void copy_name(char *to, size_t size, const char *from)
+{
+    if (from != NULL)
+        memcpy(to, from, strnlen(from, size - 1));
+}
+
+struct activity activity_of_user(enum activity_kind kind, const char *user, const char *db,
+                                 const char *object)
+{
+    struct activity activity = {.kind = kind};
+
+    copy_name(activity.user, sizeof activity.user, user);
+    copy_name(activity.db, sizeof activity.db, db);
+    copy_name(activity.object, sizeof activity.object, object);
+    return activity;
+}
+
+struct activity activity_of_node(enum activity_kind kind, const char *object)
+{
+    return activity_of_user(kind, NULL, NULL, object);
+}
+
+bool activity_is_job(const struct activity *activity)
+{
+    return activity->kind >= ACTIVITY_ROUTINE_LOAD && activity->kind <= ACTIVITY_EXPORT;
+}
+
+bool activity_is_request(const struct activity *activity)
+{
+    return activity->kind >= ACTIVITY_LOAD && activity->kind <= ACTIVITY_OPERATION;
+}
+
+bool activity_equal(const struct activity *a, const struct activity *b)
+{
+    return a->kind == b->kind && a->tablet == b->tablet && a->job == b->job &&
+           a->log_index == b->log_index && strcmp(a->user, b->user) == 0 &&
+           strcmp(a->db, b->db) == 0 && strcmp(a->object, b->object) == 0;
+}
+
+__attribute__((format(printf, 2, 3))) static void append(char text[ACTIVITY_TEXT_BYTES],
+                                                         const char *format, ...)
+{
+    const size_t len = strlen(text);
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(text + len, ACTIVITY_TEXT_BYTES - len, format, args);
+    va_end(args);
+}
+
+void activity_describe(const struct activity *activity, char text[ACTIVITY_TEXT_BYTES])
+{
+    const bool is_request = activity_is_request(activity);
+
+    text[0] = '\0';
+    append(text, "%s",
+           kind_names[activity->kind < ACTIVITY_KINDS ? activity->kind : ACTIVITY_NONE]);
+    if (activity->object[0] != '\0')
+        append(text, " %s%s%s%s", is_request ? "on " : "", activity->db,
+               activity->db[0] != '\0' ? "." : "", activity->object);
+    if (activity->tablet != 0)
+        append(text, " of tablet %" PRIu64, activity->tablet);
+    if (activity->log_index != 0)
+        append(text, " %" PRIu64, activity->log_index);
+    if (is_request && activity->user[0] != '\0')
+        append(text, " for user %s", activity->user);
+    /* A client chose the names. */
+    for (char *c = text; *c != '\0'; c++)
+        if (*c == '"' || *c == '\\' || (unsigned char)*c < ' ' || *c == 0x7f)
+            *c = '?';
+}
+
+/* ---- progress ---- */
+
+/* An activity that finds no free watch is not watched. */
+enum { WATCHES_MAX = 512 };
+
+struct watch {
+    struct activity activity; /* its kind is ACTIVITY_NONE while the watch is free */
+    uint32_t stalled_s;
+    atomic_bool has_advanced; /* since the last activity_count_second; needs no lock */
+};
+
+static pthread_mutex_t watches_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct watch watches[WATCHES_MAX];
+
+/* Returns the position of the watch, counted from 1, or 0 if none is free. */
+static uint32_t open_watch(const struct activity *activity)
+{
+    uint32_t position = 0;
+
+    pthread_mutex_lock(&watches_lock);
+    for (uint32_t i = 0; i < WATCHES_MAX && position == 0; i++) {
+        if (watches[i].activity.kind != ACTIVITY_NONE)
+            continue;
+        watches[i].activity = *activity;
+        watches[i].stalled_s = 0;
+        atomic_store(&watches[i].has_advanced, true);
+        position = i + 1;
+    }
+    pthread_mutex_unlock(&watches_lock);
+    return position;
+}
+
+static void close_watch(uint32_t position)
+{
+    pthread_mutex_lock(&watches_lock);
+    watches[position - 1].activity.kind = ACTIVITY_NONE;
+    pthread_mutex_unlock(&watches_lock);
+}
+
+void activity_count_second(void)
+{
+    pthread_mutex_lock(&watches_lock);
+    for (struct watch *watch = watches; watch < watches + WATCHES_MAX; watch++)
+        if (watch->activity.kind != ACTIVITY_NONE)
+            watch->stalled_s =
+                atomic_exchange(&watch->has_advanced, false) ? 0 : watch->stalled_s + 1;
+    pthread_mutex_unlock(&watches_lock);
+}
+
+uint32_t activity_find_stalls(uint32_t threshold_s, struct activity_stall *stalls, uint32_t max)
+{
+    uint32_t count = 0;
+
+    pthread_mutex_lock(&watches_lock);
+    for (const struct watch *watch = watches; watch < watches + WATCHES_MAX && count < max; watch++)
+        if (watch->activity.kind != ACTIVITY_NONE && watch->stalled_s >= threshold_s)
+            stalls[count++] = (struct activity_stall){watch->activity, watch->stalled_s};
+    pthread_mutex_unlock(&watches_lock);
+    return count;
+}
+
+/* ---- the calling thread ---- */
+
+/* Atomic because the crash handler can interrupt the thread anywhere. */
+static _Thread_local struct activity_scope *_Atomic innermost;
+
+static struct activity_scope *get_innermost(void)
+{
+    return atomic_load_explicit(&innermost, memory_order_acquire);
+}
+
+void activity_enter(struct activity_scope *scope)
+{
+    struct activity *activity = &scope->activity;
+    const bool is_watched = activity->kind == ACTIVITY_FLUSH || activity->kind == ACTIVITY_EXPORT;
+
+    scope->owns_watch = false;
+    if (is_watched && activity->watch == 0) {
+        activity->watch = open_watch(activity);
+        scope->owns_watch = activity->watch != 0;
+    }
+    scope->outer = get_innermost();
+    atomic_store_explicit(&innermost, scope, memory_order_release);
+}
+
+void activity_leave(struct activity_scope *scope)
+{
+    TG_CHECK(scope == get_innermost());
+    atomic_store_explicit(&innermost, scope->outer, memory_order_release);
+    if (scope->owns_watch)
+        close_watch(scope->activity.watch);
+}
+
+struct activity activity_current(void)
+{
+    const struct activity_scope *scope = get_innermost();
+
+    return scope != NULL ? scope->activity : (struct activity){0};
+}
+
+void activity_set_table(const char *db, const char *table)
+{
+    struct activity_scope *scope = get_innermost();
+
+    if (scope == NULL || scope->activity.kind != ACTIVITY_STATEMENT ||
+        scope->activity.object[0] != '\0')
+        return;
+    scope->activity = activity_of_user(ACTIVITY_STATEMENT, scope->activity.user, db, table);
+}
+
+void activity_note_progress(void)
+{
+    const struct activity_scope *scope = get_innermost();
+
+    if (scope != NULL && scope->activity.watch != 0)
+        atomic_store_explicit(&watches[scope->activity.watch - 1].has_advanced, true,
+                              memory_order_relaxed);
+}
