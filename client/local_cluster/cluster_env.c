@@ -20,7 +20,7 @@ static const char layout[] = " participant_id data_dir coordinators bootstrap "
 static const char network[] =
     " host advertise_host public_url plain_http_port thrift_public_address cluster_secret_file "
     "tls_ca_file tls_cert_file tls_key_file tls_public_cert_file tls_public_key_file "
-    "root_password_file ";
+    "root_password_file second_cluster_secret_file ";
 
 static bool lists(const char *list, const char *option)
 {

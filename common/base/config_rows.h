@@ -23,13 +23,19 @@
 
 #define LOG_ROWS                                                                                   \
     TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),               \
-    TEXT(log_format, "text", "Format of the log: text, or json for one object per line.", NULL)
+    TEXT(log_format, "text", "Format of the log: text, or json for one object per line.", NULL),\
+    FLAG(log_requests, "false",                                                                    \
+         "Log each request of a client, with its user, address, tables and outcome.", NULL)
 
 /* The options for authentication, which are the same on all nodes. */
 #define LOGIN_ROWS(default_secret)                                                                 \
     STRING(CONFIG_SECRET, cluster_secret, default_secret,                                          \
            "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL), \
     PATH(cluster_secret_file, "File that holds cluster_secret, or - to prompt."),                  \
+    STRING(CONFIG_SECRET, second_cluster_secret, "",                                               \
+           "Another secret that this node accepts from others, while cluster_secret is changed.",  \
+           NULL),                                                                                  \
+    PATH(second_cluster_secret_file, "File that holds second_cluster_secret, or - to prompt."),    \
     STRING(CONFIG_SECRET, root_password, "",                                                       \
            "Password of the root user, or its hash; must be the same on all nodes.", NULL),        \
     PATH(root_password_file, "File that holds root_password, or - to prompt."),                    \

@@ -199,6 +199,8 @@ static void http_connection_begin_exchange(struct http_connection *connection, c
     memcpy(request->peer, connection->peer, sizeof request->peer);
     request->secure = connection->stream.tls != NULL;
     request->on_plain_port = connection->on_plain_port;
+    access_entry_init(&exchange->access, "http", NULL, "", request->peer);
+    exchange->access.method = request->method;
     exchange->connection = connection;
     exchange->is_stream_load = http_is_stream_load(slice_of(head, len));
     exchange->own_bytes = sizeof *exchange + http_head_text_bytes(len);

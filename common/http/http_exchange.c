@@ -15,6 +15,11 @@ const struct http_request *http_exchange_request(const struct http_exchange *exc
     return &exchange->head.request;
 }
 
+struct access_entry *http_exchange_access(struct http_exchange *exchange)
+{
+    return &exchange->access;
+}
+
 struct loop *http_exchange_loop(const struct http_exchange *exchange)
 {
     return exchange->connection->server->loop;
@@ -27,8 +32,23 @@ void http_exchange_on_close(struct http_exchange *exchange, void (*on_close)(voi
     exchange->close_data = data;
 }
 
+/* Writes the access entry, with the outcome that the response implies unless the handler has given a cause. */
+static void http_exchange_log(struct http_exchange *exchange)
+{
+    struct access_entry *access = &exchange->access;
+
+    if (access->status >= 400)
+        access_entry_fail(access, access->status == 403 ? CAUSE_NO_PRIVILEGE : 0);
+    else if (!exchange->response_done)
+        access->outcome = "INTERRUPTED";
+    else if (access->status >= 300)
+        access->outcome = "REDIRECTED";
+    access_log_write(access);
+}
+
 void http_exchange_free(struct http_exchange *exchange)
 {
+    http_exchange_log(exchange);
     if (exchange->duration != NULL)
         metric_observe(exchange->duration,
                        clock_monotonic_us(clock_system()) - exchange->routed_us);
@@ -157,6 +177,7 @@ static void http_exchange_send_head(struct http_exchange *exchange, int status,
 {
     struct http_connection *connection = exchange->connection;
     exchange->responded = true;
+    exchange->access.status = status;
     exchange->response_at = connection->out.len;
     exchange->keep_alive = exchange->head.request.keep_alive &&
                            !connection->server->no_keep_alive &&
@@ -202,6 +223,7 @@ static void http_exchange_fail_stream_load(struct http_exchange *exchange, const
         http_exchange_abort(exchange);
         return;
     }
+    access_entry_fail(&exchange->access, 0);
     http_stream_load_print_failure(http_request_header(&exchange->head.request, "label"), error,
                                    &body);
     if (body.err != 0)

@@ -87,6 +87,7 @@ struct http_exchange {
     void *close_data;
     struct metric *duration; /* of its route; NULL if none matched */
     uint64_t routed_us;
+    struct access_entry access;
 
     struct http_head head;
     char text[];

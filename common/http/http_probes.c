@@ -69,8 +69,10 @@ static void on_request(void *ctx, struct http_exchange *exchange)
     if (probes->starting != NULL) {
         respond_starting(exchange, probes->starting);
     } else if (is_get(exchange, "/api/live")) {
+        http_exchange_access(exchange)->action = "/api/live";
         respond(exchange, true, "live", NULL);
     } else if (is_get(exchange, "/api/ready")) {
+        http_exchange_access(exchange)->action = "/api/ready";
         respond_ready(probes, exchange);
     } else {
         if (!is_get(exchange, "/metrics"))

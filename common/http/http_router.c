@@ -170,6 +170,7 @@ void http_router_dispatch(const struct http_route *routes, size_t count, http_ga
         if (match == HTTP_MATCH_NO)
             continue;
         start_timing(exchange, route->pattern, i);
+        exchange->access.action = route->pattern;
         if (route->body == HTTP_NO_BODY && has_body(request))
             respond_text(exchange, 400, NULL,
                          "This route takes no request body; put the parameters in the URL\n");

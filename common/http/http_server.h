@@ -26,6 +26,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "common/net/access_log.h"
 #include "common/net/inbound.h"
 
 enum {
@@ -150,6 +151,9 @@ void http_server_close(struct http_server *server, uint64_t grace_ms, void (*clo
 size_t http_server_connections(const struct http_server *server);
 
 const struct http_request *http_exchange_request(const struct http_exchange *exchange);
+/* The exchange's entry for the access log, which is written when the exchange ends. A handler that reports a
+ * failure with status 200, or knows its cause, calls access_entry_fail(). */
+struct access_entry *http_exchange_access(struct http_exchange *exchange);
 struct loop *http_exchange_loop(const struct http_exchange *exchange);
 /* Sets the callback that runs exactly once when the exchange ends, even if the connection is
  * lost. */

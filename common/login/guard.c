@@ -15,11 +15,9 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/base/log.h"
 #include "common/base/metrics.h"
 #include "common/base/random.h"
 #include "common/login/throttle.h"
-#include "common/net/log_throttle.h"
 #include "common/proto/msg_query.h"
 
 enum { MISSES_MAX = 256 };
@@ -308,20 +306,12 @@ static int log_in(struct guard *guard, struct attempt *attempt, struct tg_errmsg
 
     pthread_mutex_lock(&guard->lock);
     int err = find_user(guard, attempt->user, &user, msg);
-    const bool is_known = user != NULL;
     if (err == 0)
         err = verify(guard, attempt, user, msg);
     pthread_mutex_unlock(&guard->lock);
 
-    if (err == TG_DENIED || err == TG_LIMIT) {
-        const char *event = err == TG_DENIED ? "login_failed" : "login_throttled";
-
+    if (err == TG_DENIED || err == TG_LIMIT)
         metric_add(err == TG_DENIED ? guard->failures : guard->throttled, 1);
-        /* An unknown name may be a password that was typed into the wrong field. */
-        if (log_throttle_allow(event, attempt->peer, clock_monotonic_ms(guard->clock)))
-            log_warn("login", "%s user=%s peer=%s", event, is_known ? attempt->user : "(unknown)",
-                     attempt->peer);
-    }
     return err;
 }
 
@@ -411,6 +401,11 @@ static bool user_exists(void *data, const char *name)
     const bool exists = strcmp(name, ROOT_USER) == 0 || users_find(&guard->users, name) != NULL;
     pthread_mutex_unlock(&guard->lock);
     return exists;
+}
+
+const char *guard_name_for_log(struct guard *guard, const char *user)
+{
+    return user_exists(guard, user) ? user : "(unknown)";
 }
 
 void guard_end_dropped(struct guard *guard)

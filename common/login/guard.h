@@ -47,6 +47,9 @@ bool guard_is_salted(struct guard *guard, const char *user);
 void guard_hash(struct guard *guard, const char *user, const char *password);
 /* The list of hash_queue.c, which is not thread-safe. */
 struct hash_wait **guard_hash_waits(struct guard *guard);
+/* Returns the name under which to log a login: `user` if it exists, and otherwise "(unknown)", because it may
+ * be a password that was typed into the wrong field. */
+const char *guard_name_for_log(struct guard *guard, const char *user);
 /* Checks that a user who logged in earlier has not been dropped since. */
 int guard_check_session(struct guard *guard, const char *user, uint64_t id, struct tg_errmsg *msg);
 /* See users_check(). */

@@ -137,34 +137,54 @@ static int check_host(const struct http_login *login, const struct http_request 
                    user, name);
 }
 
-int http_login_check(const struct http_login *login, const struct http_request *request,
-                     uint32_t need, struct http_params *params, struct tg_errmsg *msg)
+/* Checks the credentials. Sets params->user if they are right, and the access entry's user in any case. */
+static int log_in(const struct http_login *login, const struct http_request *request,
+                  struct http_params *params, struct access_entry *access, struct tg_errmsg *msg)
 {
+    const char *header = http_request_header(request, "authorization");
     struct auth_basic basic;
 
-    if (need == NEED_NOTHING)
-        return 0;
-    const char *header = http_request_header(request, "authorization");
     /* Only Iceberg clients need Bearer. Elsewhere the scheme stays free for real tokens. */
     if (header != NULL && strncasecmp(header, "Bearer", 6) == 0 &&
         strncmp(request->path, "/iceberg/", 9) != 0)
         header = NULL;
     int err = auth_parse_basic(header, &basic, msg);
-    if (err == 0)
-        err = guard_login(login->guard, basic.user, basic.password,
-                          http_login_client(login, request), msg);
-    if (err == 0 && basic.password[0] == '\0')
-        err = check_host(login, request, basic.user, msg);
     if (err != 0)
         return err;
+    err = guard_login(login->guard, basic.user, basic.password, http_login_client(login, request),
+                      msg);
+    const char *name = err == 0 ? basic.user : guard_name_for_log(login->guard, basic.user);
+    ascii_copy(access->user, sizeof access->user, slice_str(name));
+    if (err == 0 && basic.password[0] == '\0')
+        err = check_host(login, request, basic.user, msg);
     _Static_assert(sizeof params->user == NAME_BYTES, "the name of every user must fit");
-    memcpy(params->user, basic.user, sizeof params->user);
+    if (err == 0)
+        memcpy(params->user, basic.user, sizeof params->user);
+    return err;
+}
+
+int http_login_check(const struct http_login *login, struct http_exchange *exchange, uint32_t need,
+                     struct http_params *params, struct tg_errmsg *msg)
+{
+    const struct http_request *request = http_exchange_request(exchange);
+    struct access_entry *access = http_exchange_access(exchange);
+    const char *db = http_param(params, "{db}");
     char table[HTTP_PARAM_BYTES];
+
+    ascii_copy(access->peer, sizeof access->peer, slice_str(http_login_client(login, request)));
+    if (need == NEED_NOTHING)
+        return 0;
     strcpy(table, http_param(params, "{table}"));
     if (need & VERSIONED)
         read_bound_take_suffix(table, &(struct read_bound){0});
-    return guard_check(login->guard, basic.user, need & ~(uint32_t)VERSIONED,
-                       http_param(params, "{db}"), table, msg);
+    if (need != NEED_LOGIN) /* otherwise {db} is only the default of a statement */
+        access_entry_add_table(access, db, table);
+    int err = log_in(login, request, params, access, msg);
+    if (err == 0)
+        err = guard_check(login->guard, params->user, need & ~(uint32_t)VERSIONED, db, table, msg);
+    if (err != 0 && err != TG_INCOMPLETE)
+        access_entry_fail(access, tg_cause(err, msg));
+    return err;
 }
 
 struct deferred {

@@ -18,9 +18,10 @@ struct http_login {
 };
 
 /* Checks the Basic credentials, the Host header if the password is empty, and `need` on the {db} and
- * {table} of the path. Sets params->user unless need is NEED_NOTHING. Returns 0 or an error of guard.h. */
-int http_login_check(const struct http_login *login, const struct http_request *request,
-                     uint32_t need, struct http_params *params, struct tg_errmsg *msg);
+ * {table} of the path. Sets params->user unless need is NEED_NOTHING, and fills in the exchange's access
+ * entry. Returns 0 or an error of guard.h. */
+int http_login_check(const struct http_login *login, struct http_exchange *exchange, uint32_t need,
+                     struct http_params *params, struct tg_errmsg *msg);
 
 /* After TG_INCOMPLETE: calls `handle` with the request again once its password has been checked. The
  * exchange's on_close must be unused. */

@@ -73,11 +73,18 @@ void auth_prove(const char *secret, const char *role, const void *nonces, size_t
     TG_CHECK(proof_len == AUTH_PROOF_BYTES);
 }
 
-int auth_check_options(const char *host, const char *secret, bool has_password,
-                       struct tg_errmsg *msg)
+static bool auth_is_blank(const char *secret)
 {
-    if (secret[strspn(secret, " \t\r\n")] == '\0')
+    return secret[strspn(secret, " \t\r\n")] == '\0';
+}
+
+int auth_check_options(const char *host, const char *secret, const char *second_secret,
+                       bool has_password, struct tg_errmsg *msg)
+{
+    if (auth_is_blank(secret))
         return tg_fail(msg, TG_INVALID, "cluster_secret must not be empty");
+    if (second_secret[0] != '\0' && auth_is_blank(second_secret))
+        return tg_fail(msg, TG_INVALID, "second_cluster_secret has only spaces; remove the option");
     if (host_is_loopback(host))
         return 0;
     if (!has_password)
@@ -90,6 +97,11 @@ int auth_check_options(const char *host, const char *secret, bool has_password,
                        "host %s is not a loopback address and cluster_secret has its default "
                        "value, so anyone could join the cluster; set the same random "
                        "cluster_secret on all nodes (for example from \"openssl rand -hex 32\")",
+                       host);
+    if (strcmp(second_secret, AUTH_DEFAULT_SECRET) == 0)
+        return tg_fail(msg, TG_INVALID,
+                       "host %s is not a loopback address and second_cluster_secret is the default "
+                       "secret, so anyone could join the cluster; remove that option",
                        host);
     return 0;
 }

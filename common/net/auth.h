@@ -31,9 +31,10 @@ void auth_prove(const char *secret, const char *role, const void *nonces, size_t
 /* Public knowledge, so it is accepted only on a loopback address. */
 #define AUTH_DEFAULT_SECRET "tidegate"
 
-/* Checks that a node listening on host is protected. has_password: root_password is set, or the
- * operator allowed it to be empty. Returns TG_INVALID with a message that names the option. */
-int auth_check_options(const char *host, const char *secret, bool has_password,
-                       struct tg_errmsg *msg);
+/* Checks that a node listening on host is protected. second_secret may be "". has_password:
+ * root_password is set, or the operator allowed it to be empty. Returns TG_INVALID with a message that
+ * names the option. */
+int auth_check_options(const char *host, const char *secret, const char *second_secret,
+                       bool has_password, struct tg_errmsg *msg);
 
 #endif

@@ -55,7 +55,8 @@ struct rpc_server_options {
     const char *host;
     uint16_t port; /* 0: any free port */
     const char *secret;
-    unsigned connections_max; /* 0: 1024 */
+    const char *second_secret; /* also accepted; NULL or "" for none */
+    unsigned connections_max;  /* 0: 1024 */
 };
 int rpc_server_open(struct loop *loop, const struct rpc_server_options *options,
                     rpc_handler *handler, void *ctx, struct rpc_server **server,

@@ -43,6 +43,11 @@ void rpc_hello_init(struct rpc_hello *hello, const char *service, const char *se
     }
 }
 
+void rpc_hello_accept_also(struct rpc_hello *hello, const char *second_secret)
+{
+    hello->second_secret = second_secret != NULL && second_secret[0] != '\0' ? second_secret : NULL;
+}
+
 static int rpc_hello_fail(struct rpc_hello *hello, int err, const char *reason)
 {
     hello->reason = reason;
@@ -65,6 +70,10 @@ static int rpc_hello_accept(struct rpc_hello *hello, const uint8_t *body, struct
 {
     memcpy(hello->nonces + AUTH_NONCE_BYTES, body, AUTH_NONCE_BYTES);
     int err = rpc_hello_check_proof(hello, "connect", body + AUTH_NONCE_BYTES);
+    if (err != 0 && hello->second_secret != NULL) {
+        hello->secret = hello->second_secret;
+        err = rpc_hello_check_proof(hello, "connect", body + AUTH_NONCE_BYTES);
+    }
     unsigned char proof[AUTH_PROOF_BYTES] = {0};
     if (err == 0)
         rpc_hello_proof(hello, "accept", proof);

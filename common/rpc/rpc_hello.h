@@ -26,8 +26,9 @@ enum {
 };
 
 struct rpc_hello {
-    const char *service; /* "rpc", "raft" */
-    const char *secret;
+    const char *service;       /* "rpc", "raft" */
+    const char *secret;        /* once done, the one that both sides have used */
+    const char *second_secret; /* see rpc_hello_accept_also; may be NULL */
     bool accepting;
     bool proof_sent; /* connecting side only */
     bool done;
@@ -41,6 +42,9 @@ struct rpc_hello {
  * side, the first message is appended to out. */
 void rpc_hello_init(struct rpc_hello *hello, const char *service, const char *secret,
                     bool accepting, const unsigned char nonce[AUTH_NONCE_BYTES], struct buf *out);
+/* Lets the peer of the accepting side prove this secret instead, and then answers with the same one. The
+ * messages are unchanged, so the peer may be of any release. NULL and "" mean none. Borrows the secret. */
+void rpc_hello_accept_also(struct rpc_hello *hello, const char *second_secret);
 /* Consumes *used of the peer's bytes and appends any response to out. Returns 0 when the handshake
  * is complete and TG_INCOMPLETE if more bytes are needed. After TG_CORRUPT, TG_UNSUPPORTED
  * (version) or TG_DENIED (wrong secret), send out and close. */

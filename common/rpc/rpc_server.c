@@ -36,7 +36,7 @@ struct rpc_server {
     uint16_t port;
     rpc_handler *handler;
     void *ctx;
-    char *secret;
+    char *secret, *second_secret;
     unsigned connections_max;
     uint64_t bad_frames;
 };
@@ -276,6 +276,7 @@ static void rpc_server_accept(void *data, uv_stream_t *socket)
     struct rpc_connection *connection = tg_must_calloc(1, sizeof *connection);
     rpc_link_init(&connection->link, server->loop, server->secret, true, &rpc_connection_handlers,
                   connection);
+    rpc_hello_accept_also(&connection->link.hello, server->second_secret);
     connection->server = server;
     listener_add(&server->listener, &connection->entry, connection);
     if (uv_accept(socket, (uv_stream_t *)&connection->link.stream.tcp) != 0) {
@@ -304,6 +305,7 @@ static void rpc_server_release(void *data)
 {
     struct rpc_server *server = data;
     free(server->secret);
+    free(server->second_secret);
     free(server);
 }
 
@@ -320,6 +322,8 @@ int rpc_server_open(struct loop *loop, const struct rpc_server_options *options,
     server->handler = handler;
     server->ctx = ctx;
     server->secret = tg_must_strdup(options->secret);
+    if (options->second_secret != NULL)
+        server->second_secret = tg_must_strdup(options->second_secret);
     server->connections_max = options->connections_max == 0 ? 1024 : options->connections_max;
     server->listener = (struct listener){.loop = loop, .ops = &LISTENER_OPS, .server = server};
     int err = listener_open(&server->listener, options->host, options->port, &server->port, msg);

@@ -119,7 +119,8 @@ static void raft_link_prove(const struct raft_link *link, uint64_t from, uint64_
     store_u64le(proved + 2 * AUTH_NONCE_BYTES + 8, to);
     memcpy(proved + 2 * AUTH_NONCE_BYTES + 16, address, ADDRESS_BYTES);
     memcpy(proved + RAFT_LINK_PROVED_BYTES, link->marks, marks_len);
-    auth_prove(link->secret, "raft identity", proved, RAFT_LINK_PROVED_BYTES + marks_len, proof);
+    auth_prove(link->hello.secret, "raft identity", proved, RAFT_LINK_PROVED_BYTES + marks_len,
+               proof);
 }
 
 static void raft_link_send_identity(struct raft_link *link)
@@ -255,6 +256,7 @@ static void raft_link_begin(struct raft_link *link)
     random_fill(random_system(), nonce, sizeof nonce);
     struct buf out = BUF_INIT;
     rpc_hello_init(&link->hello, "raft", link->secret, link->accepting, nonce, &out);
+    rpc_hello_accept_also(&link->hello, link->second_secret);
     raft_link_send(link, &out);
     buf_close(&out);
     if (link->ending)
@@ -290,7 +292,8 @@ void raft_link_connect(struct raft_link *link, const char *address, uint64_t tim
     stream_connect(link->stream, address, timeout_ms);
 }
 
-struct raft_link *raft_link_open(struct loop *loop, const char *secret, bool accepting)
+struct raft_link *raft_link_open(struct loop *loop, const char *secret, const char *second_secret,
+                                 bool accepting)
 {
     static const struct stream_handlers handlers = {.on_ready = raft_link_on_connected,
                                                     .on_read = raft_link_receive,
@@ -301,6 +304,7 @@ struct raft_link *raft_link_open(struct loop *loop, const char *secret, bool acc
     TG_CHECK_MEMORY(stream != NULL);
     link->loop = loop;
     link->secret = secret;
+    link->second_secret = second_secret;
     link->accepting = accepting;
     link->stream = stream;
     stream_init(stream, loop, &handlers, link);

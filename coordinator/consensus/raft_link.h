@@ -39,7 +39,7 @@ struct raft_link {
 
     char peer[ADDRESS_BYTES]; /* for the log */
     struct loop *loop;
-    const char *secret;
+    const char *secret, *second_secret;
     bool accepting;
     bool ending;
     struct stream *stream; /* from raft_malloc, because libraft takes over a plain one */
@@ -51,8 +51,9 @@ struct raft_link {
     size_t message_len;
 };
 
-/* secret must outlive the link. */
-struct raft_link *raft_link_open(struct loop *loop, const char *secret, bool accepting);
+/* The secrets must outlive the link. second_secret is for rpc_hello_accept_also. */
+struct raft_link *raft_link_open(struct loop *loop, const char *secret, const char *second_secret,
+                                 bool accepting);
 /* The stream to pass to uv_accept. */
 uv_stream_t *raft_link_stream(struct raft_link *link);
 /* Starts the handshake after uv_accept. */

@@ -405,6 +405,7 @@ static int node_open_transport(struct raft_node *node, struct tg_errmsg *msg)
     const struct raft_node_options *options = &node->options;
     struct raft_transport_options transport = {
         .secret = options->cluster_secret,
+        .second_secret = options->second_cluster_secret,
         .listen_address =
             options->listen_address != NULL ? options->listen_address : node_own_address(options),
         .own_address = node_own_address(options),

@@ -31,6 +31,7 @@ struct raft_node_options {
     bool campaigns;             /* start the first election without waiting; for one server only */
     bool join;                  /* allow an empty directory: the leader has admitted this server */
     const char *cluster_secret; /* must outlive the node */
+    const char *second_cluster_secret; /* likewise; also accepted, unless NULL or "" */
     unsigned election_timeout_ms;
     unsigned heartbeat_ms;
     unsigned close_timeout_ms;   /* libraft would wait forever for a hung disk; fatal after this */

@@ -268,7 +268,8 @@ static void raft_transport_on_link(struct raft_link *link, struct uv_stream_s *s
 
 static struct raft_link *raft_transport_new_link(struct raft_transport *transport, bool accepting)
 {
-    struct raft_link *link = raft_link_open(transport->loop, transport->options.secret, accepting);
+    struct raft_link *link = raft_link_open(transport->loop, transport->options.secret,
+                                            transport->options.second_secret, accepting);
     link->owner = transport;
     if (!accepting) {
         memcpy(link->address, transport->own_address, sizeof link->address);

@@ -45,6 +45,7 @@ struct raft_transport_server {
 
 struct raft_transport_options {
     const char *secret;                   /* must outlive the transport */
+    const char *second_secret;            /* likewise; also accepted, unless NULL or "" */
     const char *listen_address;           /* host:port; port 0 is for tests */
     const char *own_address;              /* advertised to peers; copied */
     const struct rejected_entries *marks; /* must outlive the transport; NULL for none */

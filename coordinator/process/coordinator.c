@@ -18,6 +18,7 @@
 #include "common/base/disk_space.h"
 #include "common/base/log.h"
 #include "common/base/machine.h"
+#include "common/net/access_log.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/process/coordinator_parts.h"
 #include "coordinator/process/data_dir.h"
@@ -100,6 +101,7 @@ static int open_rpc(struct coordinator *c, struct tg_errmsg *msg)
         .host = c->options->host,
         .port = port_of(c->own->rpc),
         .secret = c->options->cluster_secret,
+        .second_secret = c->options->second_cluster_secret,
         .connections_max = c->connections.rpc,
     };
 
@@ -119,6 +121,17 @@ static struct raft_node_server raft_server_of(const struct coordinator_info *inf
 static void on_raft_blocks(void *probes, const char *reason)
 {
     http_probes_serve_in_background(probes, reason);
+}
+
+/* Returns the form of a secret for Raft links, which may be in `buffer`. It has the id of the bootstrap, so
+ * that clusters with the same ids, addresses and secret do not mix their logs. No secret stays none. */
+static const char *raft_secret_of(const struct coordinator *c, const char *secret,
+                                  char buffer[RAFT_SECRET_BYTES])
+{
+    if (c->members.bootstrap_id == 0 || secret[0] == '\0')
+        return secret;
+    snprintf(buffer, RAFT_SECRET_BYTES, "%s %016" PRIx64, secret, c->members.bootstrap_id);
+    return buffer;
 }
 
 static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
@@ -141,11 +154,9 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
     /* The last initial member starts after the first, so it finds a voter that is listening. */
     options.campaigns = c->bootstraps && c->id == configured->count;
     options.join = c->joins;
-    /* Clusters with the same ids, addresses and secret must not mix their logs. */
-    snprintf(c->raft_secret, sizeof c->raft_secret, "%s %016" PRIx64, c->options->cluster_secret,
-             c->members.bootstrap_id);
-    options.cluster_secret =
-        c->members.bootstrap_id != 0 ? c->raft_secret : c->options->cluster_secret;
+    options.cluster_secret = raft_secret_of(c, c->options->cluster_secret, c->raft_secret);
+    options.second_cluster_secret =
+        raft_secret_of(c, c->options->second_cluster_secret, c->second_raft_secret);
     options.election_timeout_ms = (unsigned)c->options->election_timeout_ms;
     options.heartbeat_ms = (unsigned)c->options->heartbeat_ms;
     options.snapshot_bytes = c->options->snapshot_bytes;
@@ -312,6 +323,7 @@ static void on_tick(void *data)
     c->core.dispatch.disk_free_bytes = raft.disk_free_bytes;
     c->core.dispatch.disk = (enum status_disk)raft.disk;
     coordinator_metrics_tick(c);
+    access_log_tick(loop_now_ms(c->loop));
     coordinator_check_readiness(c);
     coordinator_core_tick(&c->core);
 }

@@ -29,6 +29,8 @@ struct tablet_counts {
     uint64_t under_replicated, without_quorum, disputed, changing, needing_one_zone;
 };
 
+enum { RAFT_SECRET_BYTES = OPTION_TEXT_BYTES + 20 };
+
 struct coordinator {
     const struct coordinator_options *options;
     const struct coordinator_info *own;
@@ -49,7 +51,7 @@ struct coordinator {
     bool joins;                 /* admitted to a cluster with an empty directory */
     bool bootstraps;            /* an initial member with an empty directory */
     bool retires_log;           /* it was removed, and its next start asks for a new id */
-    char raft_secret[OPTION_TEXT_BYTES + 20];
+    char raft_secret[RAFT_SECRET_BYTES], second_raft_secret[RAFT_SECRET_BYTES];
     struct raft_node *raft;
     struct rpc_network network;
     struct rpc_archive_link archive_link;

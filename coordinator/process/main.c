@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
 #include "common/base/version.h"
+#include "common/net/access_log.h"
 #include "coordinator/consensus/raft_fsm.h"
 #include "coordinator/process/coordinator.h"
 #include "coordinator/process/recover.h"
@@ -103,6 +104,8 @@ int main(int argc, char **argv)
     if (log_configure("coordinator", options.log_level, options.log_format,
                       err == 0 ? &msg : NULL) != 0)
         err = TG_INVALID;
+    if (err == 0)
+        err = access_log_configure(options.log_requests, options.log_level, &msg);
     knobs_draw_from_environment();
     failpoints_enable_from_environment();
     config_warn_of_typos(table, coordinator_option_count);

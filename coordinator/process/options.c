@@ -273,7 +273,7 @@ int coordinator_options_check(struct coordinator_options *options, struct tg_err
                        (unsigned long)options->label_keep_s);
     if (http_login_check_proxies(options->trusted_proxies, msg) != 0)
         return TG_INVALID;
-    if (auth_check_options(options->host, options->cluster_secret,
+    if (auth_check_options(options->host, options->cluster_secret, options->second_cluster_secret,
                            options->root_password[0] != '\0' || options->allow_empty_password,
                            msg) != 0)
         return TG_INVALID;

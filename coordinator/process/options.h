@@ -17,6 +17,7 @@ struct coordinator_options {
     char zone[NAME_BYTES];
     char log_level[16];
     char log_format[16];
+    bool log_requests;
     uint64_t memory_bytes;
 
     char host[OPTION_TEXT_BYTES];
@@ -40,6 +41,8 @@ struct coordinator_options {
     char root_password[OPTION_TEXT_BYTES];
     char root_password_file[OPTION_PATH_BYTES];
     char cluster_secret_file[OPTION_PATH_BYTES];
+    char second_cluster_secret[OPTION_TEXT_BYTES];
+    char second_cluster_secret_file[OPTION_PATH_BYTES];
     char trusted_proxies[OPTION_LIST_BYTES];
     char allowed_hosts[OPTION_LIST_BYTES];
     bool allow_empty_password;

@@ -230,8 +230,7 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
     const bool is_load = route->handle == put_stream_load, is_2pc = route->handle == put_2pc;
     struct tg_errmsg msg;
     int err = api->joined || is_load || is_2pc || route->need == NEED_NOTHING
-                  ? http_login_check(&api->login, http_exchange_request(exchange), route->need,
-                                     params, &msg)
+                  ? http_login_check(&api->login, exchange, route->need, params, &msg)
                   : tg_fail(&msg, TG_BUSY, "node has not joined the cluster yet");
     const bool is_denied = err == TG_DENIED || err == TG_REFUSED;
 

@@ -393,6 +393,11 @@ static void respond_load(struct upload *upload, const struct load_result *result
 {
     struct buf body = BUF_INIT;
 
+    struct access_entry *access = http_exchange_access(upload->exchange);
+    if (result->status == LOAD_FAIL)
+        access_entry_fail(access, result->cause != 0 ? result->cause : result->err);
+    else if (result->status == LOAD_LABEL_EXISTS)
+        access_entry_fail(access, TG_LABEL_EXISTS);
     load_response_print(&upload->options, result, upload->base_url, &body);
     http_exchange_respond(upload->exchange,
                           upload->is_plain ? load_response_status(&upload->options, result) : 200,
@@ -542,6 +547,8 @@ static void respond_2pc(struct http_exchange *exchange, const struct msg_txn_2pc
 {
     struct buf body = BUF_INIT;
 
+    if (strcmp(reply->status, "Success") != 0)
+        access_entry_fail(http_exchange_access(exchange), reply->cause);
     txn_2pc_print(message, reply, &body);
     http_exchange_respond(exchange, 200, API_JSON, NULL, body.data, body.len);
     buf_close(&body);

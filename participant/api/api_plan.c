@@ -14,6 +14,7 @@ struct plan_request {
     const struct connector_resources *node;
     struct http_exchange *exchange;
     struct sql_session session;
+    struct access_entry access; /* the worker's copy of the exchange's */
     char table[NAME_BYTES];
     struct buf body, data;
     bool is_started;
@@ -45,6 +46,7 @@ static void run(struct sql_cursor *cursor)
     struct sql_context *ctx = &cursor->work.ctx;
     struct buf sql = BUF_INIT;
 
+    cursor->work.access = &r->access;
     find_sql(buf_slice(&r->body), &sql);
     if (sql_check(ctx, r->body.err) && sql_check(ctx, sql.err) && sql.len > 0)
         query_plan_create(&cursor->work, &r->session, r->node->plan_ttl_s, r->table, &sql,
@@ -62,6 +64,8 @@ static bool respond(struct sql_cursor *cursor, bool is_last)
     struct buf out = BUF_INIT;
 
     TG_CHECK(is_last);
+    r->access.cause = tg_cause(ctx->err, &ctx->msg);
+    *http_exchange_access(r->exchange) = r->access;
     buf_append_str(&out, "{\"msg\":\"success\",\"code\":0,\"data\":");
     if (ctx->err == 0) {
         buf_append(&out, r->data.data, r->data.len);
@@ -149,6 +153,8 @@ void api_plan(const struct connector_resources *node, const char *user,
     struct plan_request *r = tg_must_calloc(1, sizeof *r);
     r->node = node;
     r->exchange = exchange;
+    r->access = *http_exchange_access(exchange);
+    r->access.method = "POST"; /* the worker may outlive the request's text */
     snprintf(r->session.user, sizeof r->session.user, "%s", user);
     strcpy(r->session.db, params->value[0]);
     strcpy(r->table, params->value[1]);

@@ -207,6 +207,12 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
         free_read(read);
         return;
     }
+    if (read->request.by_id.table != 0) { /* the name in the URL then need not be the table's */
+        char name[32];
+
+        snprintf(name, sizeof name, "(id:%" PRIu64 ")", (uint64_t)read->request.by_id.table);
+        access_entry_add_table(http_exchange_access(exchange), read->request.db, name);
+    }
     read->stream = read_stream_open(loop, exchange);
     if (read->request.where.root != NULL)
         read->request.now_us = clock_wall_us(clock_system());

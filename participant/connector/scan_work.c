@@ -28,6 +28,7 @@ struct scan_work {
     struct arrow_writer *writer;
     struct sql_column *columns;
     struct scan_output output;
+    struct access_entry access;
 };
 
 /* Only columns of the table have element types. */
@@ -135,6 +136,7 @@ static void run(struct sql_cursor *cursor)
     struct scan_work *s = (struct scan_work *)cursor;
     struct planned_query *query = &s->query;
 
+    cursor->work.access = &s->access;
     if (planned_query_open(&cursor->work, s->node->plan_ttl_s, &s->plan, query)) {
         bool *selected = select_tablets(s);
 
@@ -154,6 +156,8 @@ static bool offer(struct sql_cursor *cursor, bool is_last)
 
     s->output.is_last = is_last;
     s->output.error = cursor->work.ctx.err != 0 ? cursor->work.ctx.msg.text : NULL;
+    s->access.cause = tg_cause(cursor->work.ctx.err, &cursor->work.ctx.msg);
+    s->output.access = &s->access;
     return s->take(s->data, &s->output);
 }
 
@@ -178,8 +182,8 @@ static void describe(const struct sql_cursor *cursor, struct process_row *row)
 }
 
 int scan_work_start(const struct connector_resources *node, const struct thrift_request *request,
-                    const char *user, scan_take *take, void *data, struct sql_cursor **cursor,
-                    struct tg_errmsg *msg)
+                    const char *user, const struct access_entry *access, scan_take *take,
+                    void *data, struct sql_cursor **cursor, struct tg_errmsg *msg)
 {
     static const struct sql_cursor_ops OPS = {run, offer, destroy, describe};
     const size_t count = request->tablets.len / sizeof(uint64_t);
@@ -189,6 +193,7 @@ int scan_work_start(const struct connector_resources *node, const struct thrift_
                        TABLE_TABLETS_MAX);
     struct scan_work *s = tg_must_calloc(1, sizeof *s);
     s->node = node;
+    s->access = *access;
     s->take = take;
     s->data = data;
     s->batch_rows = request->batch_rows > 0 ? (uint32_t)request->batch_rows : SQL_BATCH_ROWS;

@@ -13,15 +13,16 @@ struct scan_output {
     struct buf stream; /* the taker may exchange it for another buffer */
     uint32_t rows;
     bool is_last;
-    const char *error; /* of the last; NULL if all rows were read */
+    const char *error;                 /* of the last; NULL if all rows were read */
+    const struct access_entry *access; /* with the table, and the cause of the error */
 };
 
 /* As sql_cursor_ops.take. */
 typedef bool scan_take(void *data, struct scan_output *output);
 
-/* Starts the scan of an open_scanner request, for an authenticated user. Loop only. */
+/* Starts the scan of an open_scanner request, for an authenticated user. Copies `access`. Loop only. */
 int scan_work_start(const struct connector_resources *node, const struct thrift_request *request,
-                    const char *user, scan_take *take, void *data, struct sql_cursor **cursor,
-                    struct tg_errmsg *msg);
+                    const char *user, const struct access_entry *access, scan_take *take,
+                    void *data, struct sql_cursor **cursor, struct tg_errmsg *msg);
 
 #endif

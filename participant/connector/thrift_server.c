@@ -35,6 +35,7 @@ struct scanner {
     struct buf batch; /* the last one sent: the rows [begin, end) */
     uint64_t begin, end;
     struct tg_errmsg error;
+    struct access_entry access; /* its user and table, and the cause of its error */
     struct scanner *prev, *next;
 };
 
@@ -44,6 +45,8 @@ struct connection {
     struct thrift_server *server;
     struct buf in;
     struct thrift_call call;
+    struct access_entry access; /* of that call */
+    char peer[HOST_BYTES];
     struct scanner *awaited; /* whose next output is the response */
     struct hash_wait *hash;  /* after which the first request of `in` is handled again */
     struct buf sending;      /* empty unless a write is in flight */
@@ -124,6 +127,9 @@ static void respond(struct connection *c, const struct thrift_response *response
     if (c->client.authenticated)
         c->used_ms = now_ms(c->server);
     metric_add(c->server->errors, response->error != NULL);
+    if (response->error != NULL)
+        access_entry_fail(&c->access, 0);
+    access_log_write(&c->access);
     thrift_write_response(&c->call, response, &c->sending);
     const uv_buf_t bytes = {.base = (char *)c->sending.data, .len = c->sending.len};
     if (c->sending.err != 0 || c->stream.closing || stream_write(&c->stream, &bytes, 1) < 0)
@@ -141,11 +147,20 @@ static bool is_awaited(const struct scanner *s)
     return s->owner != NULL && s->owner->awaited == s;
 }
 
+/* Gives the connection's call the user, table and error of its scanner. */
+static void describe_call(struct connection *c, const struct scanner *s)
+{
+    memcpy(c->access.user, s->access.user, sizeof c->access.user);
+    memcpy(c->access.tables, s->access.tables, sizeof c->access.tables);
+    c->access.cause = c->call.method != THRIFT_CLOSE_SCANNER ? s->access.cause : 0;
+}
+
 static bool take_output(void *data, struct scan_output *output)
 {
     struct scanner *s = data;
     struct connection *c = s->owner;
 
+    s->access = *output->access;
     if (output->is_last && output->error != NULL) { /* only the message waits for the client */
         tg_fail(&s->error, 0, "could not scan: %s", output->error);
         buf_close(&s->batch);
@@ -153,6 +168,7 @@ static bool take_output(void *data, struct scan_output *output)
     }
     if (!is_awaited(s))
         return s->cursor == NULL;
+    describe_call(c, s);
     s->used_ms = now_ms(s->server);
     if (output->is_last) {
         s->cursor = NULL;
@@ -223,16 +239,17 @@ static void on_hashed(void *data)
 static int log_in(struct connection *c, const struct thrift_request *request, char user[NAME_BYTES],
                   struct tg_errmsg *msg)
 {
-    char password[PASSWORD_LENGTH_MAX + 1], peer[HOST_BYTES];
+    char password[PASSWORD_LENGTH_MAX + 1];
+    struct guard *guard = c->server->node->sql.guard;
 
     if (!copy_text(request->user, user, NAME_BYTES) || user[0] == 0 ||
         !copy_text(request->password, password, sizeof password))
         return tg_fail(msg, TG_DENIED, "Access denied; the user or password is missing or invalid");
-    tcp_peer(&c->stream.tcp, peer, sizeof peer);
-    const int err = guard_login(c->server->node->sql.guard, user, password, peer, msg);
+    const int err = guard_login(guard, user, password, c->peer, msg);
+    snprintf(c->access.user, sizeof c->access.user, "%s", guard_name_for_log(guard, user));
     if (err == TG_INCOMPLETE)
-        c->hash = hash_queue_add(c->server->node->sql.guard, c->server->node->sql.loop, user,
-                                 password, peer, on_hashed, c);
+        c->hash =
+            hash_queue_add(guard, c->server->node->sql.loop, user, password, c->peer, on_hashed, c);
     return err;
 }
 
@@ -242,7 +259,9 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
     char user[NAME_BYTES];
     struct tg_errmsg msg;
 
-    if (log_in(c, request, user, &msg) != 0) {
+    const int err = log_in(c, request, user, &msg);
+    if (err != 0) {
+        c->access.cause = tg_cause(err, &msg);
         if (c->hash == NULL)
             fail(c, msg.text);
         return;
@@ -255,7 +274,8 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
         return;
     }
     struct scanner *s = tg_must_calloc(1, sizeof *s);
-    if (scan_work_start(server->node, request, user, take_output, s, &s->cursor, &msg) != 0) {
+    if (scan_work_start(server->node, request, user, &c->access, take_output, s, &s->cursor,
+                        &msg) != 0) {
         fail(c, msg.text);
         free(s);
         return;
@@ -313,12 +333,21 @@ static void get_next(struct connection *c, struct scanner *s, uint64_t offset)
 
 static void handle(struct connection *c, const struct thrift_request *request)
 {
+    static const char *const actions[] = {[THRIFT_OPEN_SCANNER] = "open_scanner",
+                                          [THRIFT_GET_NEXT] = "get_next",
+                                          [THRIFT_CLOSE_SCANNER] = "close_scanner"};
+
     c->call = request->call;
+    access_entry_init(&c->access, "thrift", actions[c->call.method], "", c->peer);
+    if (c->call.method == THRIFT_UNKNOWN)
+        c->access.cause = TG_UNSUPPORTED;
     const bool is_next = c->call.method == THRIFT_GET_NEXT;
     struct scanner *s = is_next || c->call.method == THRIFT_CLOSE_SCANNER
                             ? find_scanner(c->server, request->context)
                             : NULL;
 
+    if (s != NULL)
+        describe_call(c, s);
     if (s != NULL && is_next && !admit(c, s->user))
         return;
     if (s != NULL)
@@ -433,6 +462,7 @@ static void on_connection(void *data, uv_stream_t *socket)
         return;
     }
     tcp_prepare(&c->stream.tcp);
+    tcp_peer(&c->stream.tcp, c->peer, sizeof c->peer);
     uv_tcp_keepalive(&c->stream.tcp, 1, KEEPALIVE_S);
     struct connection *displaced = inbound_displace(&server->clients);
     if (displaced != NULL)

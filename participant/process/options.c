@@ -214,7 +214,7 @@ int participant_options_check(struct participant_options *options, struct tg_err
         host_policy_validate(&options->job_hosts, msg) != 0 ||
         identity_scope_validate(&options->job_identity, msg) != 0)
         return TG_INVALID;
-    if (auth_check_options(options->host, options->cluster_secret,
+    if (auth_check_options(options->host, options->cluster_secret, options->second_cluster_secret,
                            options->root_password[0] != '\0' || options->allow_empty_password,
                            msg) != 0)
         return TG_INVALID;

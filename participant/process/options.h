@@ -21,6 +21,7 @@ struct participant_options {
     bool rejoin;
     char log_level[16];
     char log_format[16];
+    bool log_requests;
 
     char host[OPTION_TEXT_BYTES];
     char advertise_host[OPTION_TEXT_BYTES];
@@ -42,6 +43,8 @@ struct participant_options {
     char root_password[OPTION_TEXT_BYTES];
     char root_password_file[OPTION_PATH_BYTES];
     char cluster_secret_file[OPTION_PATH_BYTES];
+    char second_cluster_secret[OPTION_TEXT_BYTES];
+    char second_cluster_secret_file[OPTION_PATH_BYTES];
     char trusted_proxies[OPTION_LIST_BYTES];
     char allowed_hosts[OPTION_LIST_BYTES];
     bool allow_empty_password;

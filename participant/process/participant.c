@@ -24,6 +24,7 @@
 #include "common/base/random.h"
 #include "common/http/http_probes.h"
 #include "common/login/user_sync.h"
+#include "common/net/access_log.h"
 #include "common/net/fd_limit.h"
 #include "common/net/watchdog.h"
 #include "common/s3/credentials_cache.h"
@@ -146,9 +147,12 @@ static void update_alarms(struct participant *p)
 
 static void check_self(void *data)
 {
+    const struct participant *p = data;
+
     check_clock(data);
     update_alarms(data);
     activity_count_second();
+    access_log_tick(loop_now_ms(p->loop));
 }
 
 /* ---- startup ---- */
@@ -504,6 +508,7 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
         .host = p->options->host,
         .port = (uint16_t)p->options->rpc_port,
         .secret = p->options->cluster_secret,
+        .second_secret = p->options->second_cluster_secret,
         .connections_max = p->connections.rpc,
     };
 

@@ -39,6 +39,7 @@ struct rpc_cursor {
     /* The worker's, except while it waits and after it has finished. */
     struct result_encoder encoder;
     struct msg_sql_reply last;
+    struct access_entry access;
     bool is_query;
     const char *wanted_file; /* NULL unless the worker waits for input */
     struct buf input;
@@ -230,13 +231,20 @@ static void run_query(struct rpc_cursor *c, struct sql_statement *statement)
 /* Each attempt parses the text again, because expanding a view changes the statement. */
 static void run_attempt(struct rpc_cursor *c, struct slice sql)
 {
+    static const char *const actions[] = {[SQL_SELECT] = "SELECT",
+                                          [SQL_INSERT] = "INSERT",
+                                          [SQL_DELETE] = "DELETE",
+                                          [SQL_UPDATE] = "UPDATE"};
     struct sql_work *work = &c->base.work;
     struct sql_statement statement = {0};
 
     work->ctx.err = 0;
     work->must_restart = false;
     work->views_us = 0;
-    if (sql_work_parse(work, sql, &statement)) {
+    const bool may_run = sql_work_parse(work, sql, &statement);
+
+    c->access.action = actions[statement.kind];
+    if (may_run) {
         if (statement.kind == SQL_INSERT || statement.kind == SQL_SELECT)
             work->ctx.env.random = random_system();
         c->is_query = statement.kind == SQL_SELECT;
@@ -276,18 +284,24 @@ static void run_statement(struct sql_cursor *base)
     struct rpc_cursor *c = (struct rpc_cursor *)base;
     struct sql_work *work = &base->work;
 
+    access_entry_init(&c->access, "rpc", NULL, c->open.session.user, c->open.client);
+    work->access = &c->access;
     work->read_txn = c->read_txn;
     work->snapshot_us = c->open.session.transaction.snapshot_us;
     sql_reads_reset(work);
     if (c->txn != NULL)
         sql_txn_enter(work, c->txn);
-    if (c->txn != NULL && c->open.session.step == SQL_TXN_COMMIT)
+    if (c->txn != NULL && c->open.session.step == SQL_TXN_COMMIT) {
+        c->access.action = "COMMIT";
         sql_txn_prepare_commit(work);
-    else
+    } else {
         run_text(c);
+    }
     if (c->txn != NULL)
         sql_txn_leave(work, &c->last);
     sql_reads_report(work, &c->last);
+    c->access.cause = tg_cause(work->ctx.err, &work->ctx.msg);
+    access_log_write(&c->access);
 }
 
 /* ---- Requests ---- */

@@ -318,6 +318,8 @@ static bool begin(struct sql_work *work)
         guard_check(work->node->guard, work->txn->user, NEED_LOAD_IN_DB, shared->db, "", &msg);
     if (err == 0)
         err = ask_leader(work, "begin", &reply, &msg);
+    else
+        access_entry_add_table(work->access, shared->db, "");
     if (err != 0)
         return sql_fail(&work->ctx, tg_cause(err, &msg), "could not begin the transaction: %s",
                         msg.text);

@@ -16,6 +16,15 @@
 
 enum { LEADER_TIMEOUT_MS = 10000 };
 
+/* Checks a privilege of the session's user, and records the table for the access log. */
+static void authorize(struct sql_work *work, uint32_t need, const char *db, const char *table)
+{
+    struct sql_context *ctx = &work->ctx;
+
+    access_entry_add_table(work->access, db, table);
+    ctx->err = guard_check(work->node->guard, ctx->session->user, need, db, table, &ctx->msg);
+}
+
 bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_statement *statement)
 {
     /* The row count of an UPDATE or DELETE tells what its condition matched. */
@@ -35,12 +44,10 @@ bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_stateme
                             "commit; wait until transaction '%s' has committed",
                             statement->tables[i].label);
     if (statement->kind == SQL_INSERT)
-        ctx->err =
-            guard_check(work->node->guard, ctx->session->user, PRIV_LOAD,
-                        statement->insert.target.db, statement->insert.target.table, &ctx->msg);
+        authorize(work, PRIV_LOAD, statement->insert.target.db, statement->insert.target.table);
     for (uint32_t i = 0; i < statement->table_count && ctx->err == 0; i++)
-        ctx->err = guard_check(work->node->guard, ctx->session->user, needs[statement->kind],
-                               statement->tables[i].db, statement->tables[i].table, &ctx->msg);
+        authorize(work, needs[statement->kind], statement->tables[i].db,
+                  statement->tables[i].table);
     return ctx->err == 0;
 }
 
@@ -445,8 +452,7 @@ static bool open_view(struct sql_work *work, struct sql_statement *statement, ui
     if (ctx->err == 0)
         sql_expand_view(ctx, statement, table, &view);
     for (uint32_t i = known; i < statement->table_count && ctx->err == 0; i++)
-        ctx->err = guard_check(work->node->guard, ctx->session->user, PRIV_SELECT,
-                               statement->tables[i].db, statement->tables[i].table, &ctx->msg);
+        authorize(work, PRIV_SELECT, statement->tables[i].db, statement->tables[i].table);
     record_close(view_def_record, &view);
     return may_exist;
 }

@@ -6,6 +6,7 @@
 
 #include "common/base/completion.h"
 #include "common/login/guard.h"
+#include "common/net/access_log.h"
 #include "participant/ingest/load.h"
 #include "participant/read/read_service.h"
 #include "participant/sql/table_times.h"
@@ -38,6 +39,7 @@ struct sql_work {
     uint64_t views_us;        /* a closed time before the first view was fetched, or 0 */
     bool must_restart;        /* sql_tables_pin() has failed because of a concurrent change */
     char client[CLIENT_ADDRESS_BYTES];
+    struct access_entry *access; /* gets the tables whose privileges are checked; may be NULL */
     /* Waits for the next piece of the client's file, which is empty at its end and valid until the next
      * call. With the name "", it is a piece of the statement's text. */
     bool (*read_input)(struct sql_work *work, const char *file_name, struct slice *piece);

@@ -230,6 +230,10 @@ def test_weak_secret_is_rejected(role):
         assert "root_password" in startup_error(role, host=host, cluster_secret="s")
     for secret in ("", " "):
         assert "cluster_secret" in startup_error(role, cluster_secret=secret)
+    public = {"host": "192.0.2.1", "root_password": "p", "cluster_secret": "s"}
+    for second in ("tidegate", " "):
+        error = startup_error(role, second_cluster_secret=second, **public)
+        assert "second_cluster_secret" in error
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "0", "[::]", "[0::0]", "[::ffff:0.0.0.0]"])

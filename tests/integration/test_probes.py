@@ -5,9 +5,11 @@ import contextlib
 import itertools
 import os
 import random
+import re
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
@@ -249,6 +251,37 @@ def test_rolling_restart_fails_no_load(cluster):
         list(pool.map(roll, [c.participants, coordinators]))
         restart(c.leader())  # a busy machine may have caused an election before its turn
     assert any("leadership_handed_over" in node.log() for node in coordinators)
+
+
+@pytest.mark.slow
+def test_change_of_cluster_secret_fails_no_load(cluster):
+    """The procedure of docs/operate/security.md."""
+    c = draining_cluster(cluster, 3)
+    old = re.search(r"^cluster_secret = (.*)", Path(c.nodes()[0].conf).read_text(), re.M)[1]
+    new = "another secret"
+    c.wait_probes()
+
+    with Writers(c).running():
+        for first, second in (old, new), (new, old), (new, ""):
+            for node in c.nodes():
+                node.set_option("cluster_secret", first)
+                node.set_option("second_cluster_secret", second)
+                restart(node)
+    assert not [node for node in c.nodes() if "cluster_secret differs" in node.log()]
+
+    # Both kinds of link now refuse the old secret.
+    outsider = c.coordinators[0]
+    outsider.stop()
+    outsider.set_option("cluster_secret", old)
+    outsider.set_option("second_cluster_secret", new)
+    outsider.start(wait=False)
+    for event in "rpc connection refused", "raft link refused":
+        wait_until(
+            event,
+            lambda e=event: any(
+                re.search(f"{e}.*cluster_secret differs", n.log()) for n in c.coordinators[1:]
+            ),
+        )
 
 
 @pytest.mark.slow

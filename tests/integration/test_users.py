@@ -504,6 +504,21 @@ def test_changes_reach_every_node(cluster):
 # ---- Passwords ----
 
 
+def test_second_user_takes_over_from_a_loader(c):
+    """How docs/operate/security.md changes a loader's password without failures."""
+    old, new = (User(c, name, "LOAD_PRIV ON d.t") for name in ("etl", "etl2"))
+    assert old.load("t", b"1\n", label="done").json()["Status"] == "Success"
+    first, second = (
+        old.load("t", f"{k}\n", label=f"open{k}", two_phase_commit="true").json()["TxnId"]
+        for k in (2, 3)
+    )
+    assert new.txn("commit", txn_id=str(first)).json()["status"] == "Success"
+    c.sql("DROP USER etl")
+    assert new.txn("commit", txn_id=str(second)).json()["status"] == "Success"
+    assert new.load("t", b"1\n", label="done").json()["ExistingJobStatus"] == "FINISHED"
+    assert c.scan("t") == [["1"], ["2"], ["3"]]
+
+
 def test_throttle(cluster):
     options = ["trusted_proxies=::1, 127.0.0.3"]
     c = create_tables(cluster(1, 1, options, options))

@@ -218,7 +218,7 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
     struct frontend *frontend = ctx;
     const struct http_request *http = http_exchange_request(exchange);
     struct tg_errmsg msg;
-    int err = http_login_check(&frontend->options.login, http, route->need & ~(uint32_t)DORIS,
+    int err = http_login_check(&frontend->options.login, exchange, route->need & ~(uint32_t)DORIS,
                                params, &msg);
 
     if (err == 0)

@@ -293,8 +293,7 @@ void api_query(struct api_request *request)
     struct tg_errmsg msg = {0};
 
     /* The client may have held the body back while its password was changed. */
-    int err = http_login_check(&request->frontend->options.login,
-                               http_exchange_request(request->exchange), NEED_LOGIN,
+    int err = http_login_check(&request->frontend->options.login, request->exchange, NEED_LOGIN,
                                &(struct http_params){.pattern = ""}, &msg);
     if (err == TG_INCOMPLETE)
         err = tg_fail(&msg, TG_DENIED, "Access denied; the password has just been changed");

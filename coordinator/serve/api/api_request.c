@@ -182,9 +182,11 @@ static void respond_envelope(struct api_request *request, int status, const char
     struct buf out = BUF_INIT;
     char header[64] = "";
 
-    if (code != 0)
+    if (code != 0) {
         snprintf(header, sizeof header, "X-Tidegate-Cause: %s\r\n",
                  request->cause > 0 ? tg_cause_name(request->cause) : "OTHER");
+        access_entry_fail(http_exchange_access(request->exchange), request->cause);
+    }
     buf_append_str(&out, "{\"msg\":");
     json_append_cstr(&out, text);
     buf_printf(&out, ",\"code\":%d,\"data\":", code);
@@ -267,6 +269,7 @@ void api_respond_load_error(struct api_request *request, const char *text)
 {
     struct buf out = BUF_INIT;
 
+    access_entry_fail(http_exchange_access(request->exchange), 0);
     buf_append_str(&out, "{\"status\":\"FAILED\",\"msg\":");
     json_append_cstr(&out, text);
     buf_append_str(&out, "}");

@@ -5,6 +5,8 @@
  * not a failure). */
 #include "coordinator/serve/api/api_txn.h"
 
+#include <string.h>
+
 #include "common/proto/message.h"
 #include "common/proto/txn_2pc_response.h"
 
@@ -12,6 +14,8 @@ static void respond(struct api_request *request, int status, const struct msg_tx
 {
     struct buf out = BUF_INIT;
 
+    if (strcmp(reply->status, "Success") != 0)
+        access_entry_fail(http_exchange_access(request->exchange), reply->cause);
     txn_2pc_print(&request->two_phase, reply, &out);
     http_exchange_respond(request->exchange, status, API_JSON, NULL, out.data, out.len);
     buf_close(&out);

@@ -6,12 +6,21 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/net/access_log.h"
+
 /* AuthMoreData packets. */
 #define FAST_AUTH_SUCCESS "\1\3"
 #define PERFORM_FULL_AUTH "\1\4"
 
-static enum mysql_auth_step conclude(int err, const struct tg_errmsg *msg, struct mysql_writer *out)
+/* Ends the exchange, and logs it. */
+static enum mysql_auth_step conclude(const struct mysql_auth *a, int err,
+                                     const struct tg_errmsg *msg, struct mysql_writer *out)
 {
+    struct access_entry access;
+
+    access_entry_init(&access, "mysql", "login", guard_name_for_log(a->guard, a->user), a->peer);
+    access.cause = tg_cause(err, msg);
+    access_log_write(&access);
     if (err == 0)
         return MYSQL_AUTH_PASSED;
     mysql_write_error(out, mysql_error_of(err, msg->cause), msg->text);
@@ -26,7 +35,7 @@ enum mysql_auth_step mysql_auth_hashed(struct mysql_auth *a, struct mysql_writer
     if (err == TG_INCOMPLETE)
         return MYSQL_AUTH_HASHES;
     explicit_bzero(a->password, sizeof a->password);
-    return conclude(err, &msg, out);
+    return conclude(a, err, &msg, out);
 }
 
 /* The password ends with a NUL. */
@@ -37,9 +46,11 @@ static enum mysql_auth_step take_password(struct mysql_auth *a, struct slice pay
     const size_t len = strnlen(text, payload.len);
 
     if (len > PASSWORD_LENGTH_MAX || len + 1 < payload.len) {
-        mysql_write_error(out, ER_ACCESS_DENIED_ERROR,
-                          "Access denied; a password is at most 255 bytes of text");
-        return MYSQL_AUTH_FAILED;
+        struct tg_errmsg msg;
+        const int err =
+            tg_fail(&msg, TG_DENIED, "Access denied; a password is at most 255 bytes of text");
+
+        return conclude(a, err, &msg, out);
     }
     snprintf(a->password, sizeof a->password, "%.*s", (int)len, text);
     return mysql_auth_hashed(a, out);
@@ -53,20 +64,23 @@ enum mysql_auth_step mysql_auth_receive(struct mysql_auth *a, struct slice paylo
     if (a->wants_password || (a->is_salted && payload.len == 0))
         return take_password(a, payload, out);
     if (a->sent_fixed_nonce)
-        return conclude(guard_login_mysql(a->guard, a->user, a->nonce,
+        return conclude(a,
+                        guard_login_mysql(a->guard, a->user, a->nonce,
                                           slice_of(a->first_response, sizeof a->first_response),
                                           &payload, a->peer, &a->user_id, &msg),
                         &msg, out);
     if (!a->is_salted)
-        return conclude(guard_login_mysql(a->guard, a->user, a->nonce, payload, NULL, a->peer,
+        return conclude(a,
+                        guard_login_mysql(a->guard, a->user, a->nonce, payload, NULL, a->peer,
                                           &a->user_id, &msg),
                         &msg, out);
     if (guard_login_cached(a->guard, a->user, a->nonce, payload, a->peer, &a->user_id)) {
         mysql_write_packet(out, slice_str(FAST_AUTH_SUCCESS));
-        return MYSQL_AUTH_PASSED;
+        return conclude(a, 0, TG_ERRMSG(""), out);
     }
     if (!a->secure)
         return conclude(
+            a,
             tg_fail(&msg, TG_DENIED,
                     "Access denied for user '%s@%s' (using password: YES); the password "
                     "is wrong, or " PASSWORD_PLUGIN_SALTED " needs TLS to check it",

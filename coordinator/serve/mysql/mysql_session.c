@@ -16,6 +16,23 @@
 static const struct column_type text_type = {.kind = TYPE_VARCHAR, .length = VARCHAR_LENGTH_MAX};
 static const struct column_type number_type = {.kind = TYPE_BIGINT};
 
+/* ---- The access log ---- */
+
+static void begin_access(struct mysql_session *s, const char *action)
+{
+    access_entry_init(&s->access, "mysql", action, s->sql.user, s->host.peer);
+    s->has_access = true;
+}
+
+/* Writes the entry once no step of its statement is running. */
+static void end_access(struct mysql_session *s)
+{
+    if (!s->has_access || s->running)
+        return;
+    access_log_write(&s->access);
+    s->has_access = false;
+}
+
 /* ---- Responses ---- */
 
 static bool autocommit(const struct mysql_session *s)
@@ -45,6 +62,7 @@ respond_error(struct mysql_session *s, enum mysql_error code, const char *format
     va_start(args, format);
     vsnprintf(message, sizeof message, format, args);
     va_end(args);
+    access_entry_fail(&s->access, 0);
     warnings_add(&s->warnings, true, (uint16_t)code, message);
     mysql_write_error(&s->out, code, message);
     if (s->phase != MYSQL_READY)
@@ -201,6 +219,8 @@ static void start_use(struct mysql_session *s)
     buf_append_str(&text, "SHOW CREATE DATABASE ");
     ascii_backquote(s->statement.db, &text);
     TG_CHECK_MEMORY(text.err == 0);
+    begin_access(s, "USE");
+    access_entry_add_table(&s->access, s->statement.db, "");
     s->statement.kind = STATEMENT_USE;
     s->statement.effect = STATEMENT_READS;
     start(s, buf_slice(&text));
@@ -319,6 +339,7 @@ static void handle_query(struct mysql_session *s, struct slice text)
     if (s->host.time_zone != NULL)
         variables_set_cluster_zone(&s->sql, s->host.time_zone(s->host.data));
     begin_statement(s);
+    begin_access(s, s->statement.form.keywords);
     if (s->charset == MYSQL_CHARSET_OTHER && !is_ascii(text))
         respond_error(s, ER_UNKNOWN_CHARACTER_SET,
                       "the statement is not ASCII, and the client's character set is not UTF-8; "
@@ -451,10 +472,14 @@ void mysql_session_done(struct mysql_session *s, const struct sql_outcome *outco
     }
     mysql_upload_close(&s->upload);
     s->running = false;
+    if (outcome->err != 0)
+        access_entry_fail(&s->access, tg_cause_code(outcome->cause) == outcome->err ? outcome->cause
+                                                                                    : outcome->err);
     if (s->phase != MYSQL_ENDED && s->sql.describes)
         mysql_task_described(&s->task, outcome, status_of(s), &s->out);
     else if (!s->sql.describes)
         finish_statement(s, outcome);
+    end_access(s);
     mysql_values_close(&s->values);
 }
 
@@ -599,8 +624,11 @@ static bool check_user(struct mysql_session *s)
 
     if (err == TG_DENIED)
         s->phase = MYSQL_ENDED;
-    if (err != 0)
+    if (err != 0) {
+        begin_access(s, NULL);
+        access_entry_fail(&s->access, tg_cause(err, &msg));
         respond_error(s, mysql_error_of(err, msg.cause), "%s", msg.text);
+    }
     return err == 0;
 }
 
@@ -624,6 +652,7 @@ static void continue_task(struct mysql_session *s)
             handle_query(s, text);
         break;
     case MYSQL_STEP_DESCRIBE:
+        begin_access(s, "PREPARE");
         start(s, text);
         break;
     }
@@ -837,6 +866,7 @@ bool mysql_session_advance(struct mysql_session *s)
         if (handled)
             s->in_used = s->in.len - input.len;
     }
+    end_access(s);
     if (s->in_used == s->in.len || s->phase == MYSQL_ENDED) {
         buf_close(&s->in);
         s->in_used = 0;
@@ -878,6 +908,10 @@ void mysql_session_init(struct mysql_session *s, uint32_t id, const struct mysql
 
 void mysql_session_close(struct mysql_session *s)
 {
+    if (s->has_access) {
+        s->access.outcome = "INTERRUPTED";
+        access_log_write(&s->access);
+    }
     mysql_transaction_reset(&s->transaction);
     buf_close(&s->deferred);
     variables_close(&s->sql);

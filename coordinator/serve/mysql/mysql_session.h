@@ -6,6 +6,7 @@
 #ifndef TG_COORDINATOR_SERVE_MYSQL_MYSQL_SESSION_H
 #define TG_COORDINATOR_SERVE_MYSQL_MYSQL_SESSION_H
 
+#include "common/net/access_log.h"
 #include "coordinator/serve/mysql/mysql_auth.h"
 #include "coordinator/serve/mysql/mysql_charset.h"
 #include "coordinator/serve/mysql/mysql_set.h"
@@ -81,7 +82,9 @@ struct mysql_session {
     int64_t row_count;        /* for ROW_COUNT() */
     uint16_t warning_count;   /* of the current command */
     struct mysql_transaction transaction;
-    struct buf deferred; /* the statement that waits for a commit or rollback */
+    struct buf deferred;        /* the statement that waits for a commit or rollback */
+    struct access_entry access; /* of the current statement */
+    bool has_access;            /* that entry is not written yet */
 };
 
 /* Writes the greeting. The host's strings must outlive the session. */

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/http/http_query.h"
 #include "coordinator/serve/ops/op_call.h"
 #include "coordinator/serve/ops/op_note.h"
@@ -134,6 +135,8 @@ static int start_statement(struct op_call *call, struct tg_errmsg *msg)
     int err = session_statement_parse(buf_slice(&call->text), &statement, msg);
 
     buf_close(&statement.select);
+    call->access = tg_must_malloc(sizeof *call->access);
+    access_entry_init(call->access, "rpc", statement.form.keywords, call->user, call->client);
     if (statement.kind == STATEMENT_OPERATION) {
         if ((err = bind_sql(call, &statement.form, msg)) == 0)
             start_handler(call, statement.form.op->kind);

@@ -134,6 +134,10 @@ int op_authorize(const struct op_call *call, uint32_t need, const char *db, cons
         return tg_fail(msg, CAUSE_NO_DATABASE_SELECTED, "No database selected.");
     if (need == NEED_ANY && (statement_is_information_schema(db) || op_is_empty_built_in(call, db)))
         need = NEED_LOGIN;
+    /* For these, db is only the session's default. */
+    const bool is_global = need == NEED_LOGIN || (need == PRIV_ADMIN && table[0] == '\0');
+    if (!is_global)
+        access_entry_add_table(call->access, db, table);
     return users_check(&op_state(call)->users, call->user, need, db, table, msg);
 }
 
@@ -181,6 +185,7 @@ static void op_free(struct op_call *call)
     if (call->draft.import != NULL)
         command_close(call->draft.import);
     free(call->draft.import);
+    free(call->access);
     op_end_growth(call);
     record_close(job_record, &call->draft.job);
     msg_declare_lost_reply_close(&call->lost);
@@ -189,6 +194,14 @@ static void op_free(struct op_call *call)
     if (call->held > 0)
         (void)set_held(call, 0);
     free(call);
+}
+
+static void log_access(const struct op_call *call, int cause)
+{
+    if (call->access == NULL)
+        return;
+    call->access->cause = cause;
+    access_log_write(call->access);
 }
 
 void op_fail(struct op_call *call, int err, const struct tg_errmsg *msg)
@@ -200,6 +213,8 @@ void op_fail(struct op_call *call, int err, const struct tg_errmsg *msg)
         if (audit_note_is_set(&call->note))
             audit_note_log(&call->note, call->user, err);
     }
+    if (err != TG_NOT_LEADER) /* the statement goes on to the next leader */
+        log_access(call, tg_cause(err, msg));
     call->done(call->data, err,
                msg->text[0] != '\0' ? msg
                                     : TG_ERRMSG(consensus_strerror(call->context.consensus, err)),
@@ -213,6 +228,7 @@ void op_respond_record(struct op_call *call, record_type *type, const void *repl
 
     record_encode(type, reply, &header);
     TG_CHECK_MEMORY(header.err == 0);
+    log_access(call, 0);
     call->done(call->data, 0, TG_ERRMSG(""), buf_slice(&header));
     buf_close(&header);
     op_free(call);

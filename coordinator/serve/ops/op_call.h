@@ -4,6 +4,7 @@
 #define TG_COORDINATOR_SERVE_OPS_OP_CALL_H
 
 #include "common/base/activity.h"
+#include "common/net/access_log.h"
 #include "common/operation/operation.h"
 #include "coordinator/leader/archive/txn_search.h"
 #include "coordinator/serve/ops/op.h"
@@ -49,6 +50,8 @@ struct op_call {
     char label[LABEL_BYTES];
     char user[NAME_BYTES];
     char client[CLIENT_ADDRESS_BYTES];
+    struct access_entry
+        *access; /* owned; NULL unless it is a statement, whose tables only the leader knows */
     struct request_key key; /* a statement's idempotency key */
     struct buf text;        /* NUL-terminated */
     struct op_args args;    /* args.op is NULL unless it is an operation */
@@ -182,7 +185,8 @@ int op_record_time_zone(struct op_call *call, struct tg_errmsg *msg);
 int op_begin_growth(struct op_call *call, struct tg_errmsg *msg);
 void op_end_growth(struct op_call *call);
 
-/* users_check() for the call's user. The routes check their own needs before they send a query. */
+/* users_check() for the call's user. Adds the table to the call's access entry. The routes check their own
+ * needs before they send a query. */
 int op_authorize(const struct op_call *call, uint32_t need, const char *db, const char *table,
                  struct tg_errmsg *msg);
 /* Whether listings show the table to the user, or the database if table is "". */

@@ -75,6 +75,29 @@ static void test_split_input(void **state)
     }
 }
 
+static void test_second_secret(void **state)
+{
+    static const struct {
+        const char *second, *client;
+        int err;
+    } cases[] = {{"new", "old", 0},
+                 {"new", "new", 0},
+                 {"new", "other", TG_DENIED},
+                 {"", "", TG_DENIED},
+                 {NULL, "new", TG_DENIED}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct pair pair;
+        pair_init(&pair, "rpc", "old", cases[i].client);
+        rpc_hello_accept_also(&pair.server, cases[i].second);
+        pair_run(&pair, RPC_HELLO_MESSAGE_BYTES_MAX);
+        assert_int_equal(pair.server_err, cases[i].err);
+        assert_int_equal(pair.client_err, cases[i].err);
+        pair_close(&pair);
+    }
+}
+
 static void test_trailing_bytes_not_consumed(void **state)
 {
     (void)state;
@@ -156,6 +179,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_split_input),
+        cmocka_unit_test(test_second_secret),
         cmocka_unit_test(test_trailing_bytes_not_consumed),
         cmocka_unit_test(test_wrong_secret_fails_on_both_sides),
         cmocka_unit_test(test_wrong_service),
