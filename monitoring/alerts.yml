@@ -286,6 +286,13 @@ groups:
           summary: Replicas of a tablet returned different rows.
           runbook: docs/operate/monitoring.md#tidegatereplicasdiffer
 
+      - alert: TidegateCoordinatorsDiffer
+        expr: tidegate_coordinator_state_differs > 0
+        labels: {severity: critical}
+        annotations:
+          summary: This coordinator's state differs from that of others.
+          runbook: docs/operate/monitoring.md#tidegatecoordinatorsdiffer
+
       - alert: TidegateCertificateExpiring
         expr: tidegate_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

@@ -413,6 +413,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_coordinator_state_differs{cluster="bad"}
+        values: 0+0x10 1+0x50
+      - series: tidegate_coordinator_state_differs{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateCoordinatorsDiffer", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_tls_certificate_expiry_timestamp_seconds{cluster="bad"}
         values: 2500000+0x60
       - series: tidegate_tls_certificate_expiry_timestamp_seconds{cluster="good"}

@@ -257,6 +257,11 @@ void crash_install(const char *program, const char *version)
     crash_unblock_signals();
 }
 
+const char *crash_build_id(void)
+{
+    return build_id;
+}
+
 void crash_add_check(crash_check *check)
 {
     static atomic_uint count;

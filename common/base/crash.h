@@ -28,6 +28,9 @@ struct crash {
 /* Installs the handler. Call once, at the start of main(). Both strings must stay valid. */
 void crash_install(const char *program, const char *version);
 
+/* The program's build id in hex, as in a report; "none" before crash_install. Thread-safe. */
+const char *crash_build_id(void);
+
 /* Adds a function that explains the crashes that it recognizes. The handler calls it after the
  * report, on the thread that crashed. It may call log_line_error() and _exit(), but must not lock or
  * allocate. The function that was added last is called first. Thread-safe; there is room for four. */

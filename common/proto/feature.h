@@ -26,6 +26,8 @@ enum feature {
     FEATURE_LOAD_LABELS = 5,
     /* A tablet with a surplus replica can give up one of two that lag. */
     FEATURE_REMOVE_LAGGING = 5,
+    /* The leader has the coordinators hash their states, so that they can compare them. */
+    FEATURE_STATE_HASHES = 5,
 };
 
 /* Whether a cluster at `level` has the feature. A participant passes the level from a response of

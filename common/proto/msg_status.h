@@ -86,6 +86,16 @@ static inline bool link_is_up(const struct link_report *link)
     return link != NULL && link->high_us != 0 && link->silent <= LINK_UP_ROUNDS;
 }
 
+/* The last hash of a coordinator's replicated state. All zero if it has begun none since it started, or
+ * since it restored a snapshot. */
+enum { STATE_REPORT_BUILD_ID_BYTES = 65 };
+#define STATE_REPORT_FIELDS(F)                                                                \
+    F(UINT(uint64_t), index)                        /* of the last log entry in that state */ \
+    F(CHARS(STATE_REPORT_BUILD_ID_BYTES), build_id) /* see crash_build_id */                  \
+    F(BOOL, is_running)                                                                       \
+    F(UINT(uint64_t), hash) /* see state_hash; 0 until it is known, and after a failure */
+RECORD_DECLARE(state_report, STATE_REPORT_FIELDS);
+
 /* Who asks. The request may also be empty. */
 #define MSG_STATUS_FIELDS(F)                                                   \
     F(CHARS(UUID_BYTES), cluster_uuid) /* "" if it knows none */               \
@@ -126,7 +136,8 @@ MESSAGE_DECLARE(msg_status, MSG_STATUS_FIELDS);
     F(ADDED(RECORD(coordinator_info)), own) /* the addresses that a member advertises */           \
     F(ADDED(RECORD(vitals)), vitals)                                                               \
     F(ADDED(CHARS(NAME_BYTES)), zone) /* "" if none is set */                                      \
-    F(ADDED(RECORD(activity_report)), activities)
+    F(ADDED(RECORD(activity_report)), activities)                                                  \
+    F(ADDED(RECORD(state_report)), state_report)
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
 
 #endif

@@ -10,6 +10,7 @@
 
 #include "common/base/sync_watch.h"
 #include "common/proto/msg_read.h"
+#include "common/proto/msg_status.h"
 #include "common/types/ids.h"
 #include "coordinator/machine/apply/apply.h"
 #include "coordinator/machine/apply/command.h"
@@ -73,7 +74,20 @@ struct consensus {
     enum consensus_log log_check; /* set by the core; a follower has its leader's LOG_OLD */
     struct tg_errmsg no_space;    /* names the coordinators that lack disk space; "" if none does */
     struct sync_watch syncs;      /* of the local log */
+    struct state_report state_report; /* the last hash of the local state */
+    /* Set by the core: the other coordinators whose state differs from that of a majority. */
+    uint64_t outvoted[COORDINATORS_MAX];
+    uint32_t outvoted_count;
 };
+
+/* Whether the coordinator is in `outvoted`, and so must not be given the leadership. */
+static inline bool consensus_is_outvoted(const struct consensus *consensus, uint64_t id)
+{
+    for (uint32_t i = 0; i < consensus->outvoted_count; i++)
+        if (consensus->outvoted[i] == id)
+            return true;
+    return false;
+}
 
 /* The message for the error of a consensus_request. */
 static inline const char *consensus_strerror(const struct consensus *consensus, int err)

@@ -195,6 +195,7 @@ void raft_core_init(struct raft_core *core, const struct raft_core_options *opti
     if (options->snapshot_entries != 0)
         core->shell.snapshot_entries = options->snapshot_entries;
     core->shell.raft = &core->raft;
+    core->shell.hasher.report = &core->consensus.state_report;
     core->shell.results = core_results;
     core->shell.fatal = core_on_fatal;
     core->shell.data = core;
@@ -477,6 +478,7 @@ void raft_core_turn(struct raft_core *core)
 {
     if (core->attached && !core->closed && core->shell.started && !core->failed) {
         raft_guard_turn(&core->guard);
+        state_hasher_poll(&core->shell.hasher);
         core_update_role(core);
         core_confirm_reads(core);
     }
@@ -538,5 +540,6 @@ void raft_core_close(struct raft_core *core)
     for (int i = 0; i < CORE_DRAIN_ROUNDS_MAX && !proposer_is_idle(&core->proposer); i++)
         proposer_deliver(&core->proposer);
     proposer_close(&core->proposer);
+    state_hasher_reset(&core->shell.hasher);
     state_close(&core->state);
 }

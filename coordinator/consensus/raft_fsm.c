@@ -3,9 +3,7 @@
 #include "coordinator/consensus/raft_fsm.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
-#include <signal.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/wait.h>
@@ -17,7 +15,6 @@
 #include "common/base/crash.h"
 #include "common/base/endian.h"
 #include "common/base/failpoint.h"
-#include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/log_line.h"
 #include "common/base/whole_file.h"
@@ -29,8 +26,6 @@ enum {
     SNAPSHOT_MAGIC = 0x4e534754,            /* "TGSN" */
     SNAPSHOT_SMALL_BYTES = 4 * 1024 * 1024, /* cheap enough to write at any interval */
     ENTRY_OVERHEAD_BYTES = 256, /* allowance for what libraft keeps in memory per entry */
-    SNAPSHOT_LOOP_BYTES = 32 * 1024 * 1024, /* of a state that is encoded without a child */
-    CHILD_TIMEOUT_S = 120,
     SNAPSHOT_HEADER_BYTES = 24,
     SNAPSHOT_FOOTER_BYTES = 8,
     SNAPSHOT_NEVER = INT_MAX /* an entry threshold that is never reached */
@@ -55,42 +50,10 @@ int raft_fsm_encode_snapshot(const struct state *state, uint64_t index, struct b
     return out->err;
 }
 
-/* Defined by ASan and TSan. A child could inherit their allocator's lock from another thread. */
-extern size_t sanitizer_heap_size(void) __asm__("__sanitizer_get_heap_size") __attribute__((weak));
-
-/* Even copying a large state takes longer than an election timeout. Forking copies only page tables. */
 bool raft_fsm_fork_snapshot(const struct state *state, uint64_t index, struct snapshot_child *child)
 {
-    sigset_t blocked, before;
-    int ends[2];
-
-    if (sanitizer_heap_size != NULL || state_bytes(state) <= KNOB(SNAPSHOT_LOOP_BYTES) ||
-        pipe2(ends, O_CLOEXEC) != 0)
-        return false;
-    /* The handlers of signals would act on the parent's loop. */
-    sigfillset(&blocked);
-    sigdelset(&blocked, SIGALRM);
-    pthread_sigmask(SIG_SETMASK, &blocked, &before);
-    const pid_t pid = fork();
-    if (pid == 0) {
-        struct buf bytes = BUF_INIT;
-
-        crash_unblock_signals();
-        alarm(CHILD_TIMEOUT_S);
-        dup2(ends[1], STDOUT_FILENO);
-        closefrom(STDERR_FILENO + 1); /* the ports and the directory's lock end with the parent */
-        int err = raft_fsm_encode_snapshot(state, index, &bytes);
-        for (ssize_t at = 0, n; err == 0 && (size_t)at < bytes.len; at += n)
-            err = (n = write(STDOUT_FILENO, bytes.data + at, bytes.len - (size_t)at)) < 0;
-        _exit(err != 0 ? 1 : 0);
-    }
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    close(ends[1]);
-    if (pid > 0)
-        *child = (struct snapshot_child){pid, ends[0]};
-    else
-        close(ends[0]);
-    return pid > 0;
+    return snapshot_child_is_needed(state) &&
+           snapshot_child_start(child, raft_fsm_encode_snapshot, state, index);
 }
 
 void raft_fsm_join_snapshot(struct snapshot_child *child, struct raft_buffer *out)
@@ -282,6 +245,7 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
     struct tg_errmsg msg = {0};
     struct slice entry = slice_of(buf->base, buf->len);
     const struct activity applying = {.kind = ACTIVITY_APPLY, .log_index = index};
+    const uint64_t hash_request = shell->state->hash_request.seq;
     int err = 0;
     raft_fsm_watch_replay(shell, index);
     applying_index = index;
@@ -290,6 +254,8 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
     else
         IN_ACTIVITY(applying,
                     err = batch_apply(shell->state, entry, results, results_max, &count, &msg));
+    if (err == 0 && shell->state->hash_request.seq != hash_request)
+        state_hasher_start(&shell->hasher, shell->state, index);
     applying_index = 0;
     if (err != 0) {
         if (err == TG_CORRUPT)
@@ -376,6 +342,7 @@ static int raft_fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     }
     log_info("raft", "restored index=%lu bytes=%zu", (unsigned long)index, buf->len);
     shell->applied = true;
+    state_hasher_reset(&shell->hasher);
     shell->snapshots_restored++;
     shell->snapshot_size = buf->len;
     raft_fsm_begin_interval(shell, index);

@@ -20,6 +20,7 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "coordinator/consensus/rejected_entries.h"
+#include "coordinator/consensus/state_hasher.h"
 #include "coordinator/machine/state/state.h"
 
 enum {
@@ -28,10 +29,6 @@ enum {
     RAFT_FSM_SNAPSHOT_ENTRIES_MAX = 32 * 1024,        /* entries between snapshots */
     RAFT_FSM_TRAILING_MIN = 64,                       /* entries retained before a snapshot */
     RAFT_FSM_TRAILING_MAX = 2 * RAFT_FSM_SNAPSHOT_ENTRIES_MAX
-};
-
-struct snapshot_child {
-    int pid, fd; /* pid is 0 if there is none */
 };
 
 struct raft_fsm_shell {
@@ -50,6 +47,7 @@ struct raft_fsm_shell {
     uint64_t snapshots_taken, snapshots_restored;
     bool may_fork; /* the owner joins `child` and checks the snapshot before writing it */
     struct snapshot_child child;
+    struct state_hasher hasher; /* the owner polls it, and resets it before closing the state */
     /* Returns where to store the results of the entry at index, or NULL if no request waits for
      * it. */
     struct apply_result *(*results)(void *data, uint64_t index, uint32_t *results_max);
@@ -63,8 +61,8 @@ struct raft_fsm_shell {
     bool broken;       /* fatal was called; nothing more is applied */
 };
 
-/* state must be initialized and remains the caller's. The caller then sets raft, results, fatal and
- * data. */
+/* state must be initialized and remains the caller's. The caller then sets raft, hasher.report,
+ * results, fatal and data. */
 void raft_fsm_init(struct raft_fsm_shell *shell, struct state *state, uint64_t snapshot_bytes);
 
 /* Makes a crash while an entry is applied name that entry on stderr. Call once, early in main(). */

@@ -110,7 +110,8 @@ static void members_on_transferred(struct raft_transfer *transfer)
         done(core->transfer_data, leader != 0 && leader != core->options.id ? 0 : TG_UNREACHABLE);
 }
 
-/* Prefers healthy voters, then the longest log. Returns 0 if there is no other voter. */
+/* Prefers healthy voters, then the longest log. Returns 0 if there is no other voter, or all are
+ * outvoted. */
 static uint64_t members_best_successor(struct raft_core *core)
 {
     struct consensus_servers servers;
@@ -119,7 +120,8 @@ static uint64_t members_best_successor(struct raft_core *core)
     raft_members_servers(&core->consensus, &servers);
     for (uint32_t i = 0; i < servers.count; i++) {
         const struct consensus_server *server = &servers.list[i];
-        if (server->role != CONSENSUS_VOTER || server->id == core->options.id)
+        if (server->role != CONSENSUS_VOTER || server->id == core->options.id ||
+            consensus_is_outvoted(&core->consensus, server->id))
             continue;
         bool fits = core->options.can_lead == NULL ||
                     core->options.can_lead(core->options.data, server->id);

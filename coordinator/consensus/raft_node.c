@@ -463,6 +463,7 @@ static int node_attach(struct raft_node *node, struct tg_errmsg *msg)
         node->write_snapshot = node->io.snapshot_put;
         node->io.snapshot_put = node_put_snapshot;
         node->core.shell.may_fork = true;
+        node->core.shell.hasher.may_fork = true;
         raft_trace_init(&node->trace, node_fatal, node);
         raft_uv_set_tracer(&node->io, &node->trace.tracer);
         raft_uv_set_auto_recovery(&node->io, false);

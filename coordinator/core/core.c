@@ -31,6 +31,7 @@ static const struct daemon_type *const daemon_types[] = {
     &members_daemon,       /* changes the Raft configuration */
     &txn_archiver,         /* moves finished transactions out of memory */
     &compare_daemon,       /* compares the rows of replicas */
+    &state_hash_daemon,    /* has the coordinators hash their states */
     &repair_daemon,        /* clones what replicas lack */
     &precommit_daemon,     /* copies the precommitted rowsets that replicas lack */
     &timeline_daemon,      /* summarizes and archives timelines */
@@ -237,6 +238,7 @@ void coordinator_core_tick(struct coordinator_core *core)
     core->status.activities = core->dispatch.activities;
     memcpy(core->peers.table.own.zone, core->dispatch.zone, sizeof core->dispatch.zone);
     status_source_tick(&core->status);
+    state_comparison_tick(core);
     core_peers_tick(core);
     follow_log_check(core);
     each_daemon(core, daemon_tick);

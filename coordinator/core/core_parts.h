@@ -10,6 +10,11 @@ extern const struct daemon_type cluster_init_daemon, limits_daemon, feature_leve
 /* probe_daemon.c */
 extern const struct daemon_type probe_daemon;
 
+/* state_comparison.c */
+extern const struct daemon_type state_hash_daemon;
+/* Updates the verdicts on the states of all coordinators. */
+void state_comparison_tick(struct coordinator_core *core);
+
 /* core_peers.c */
 void core_peers_init(struct coordinator_core *core);
 void core_peers_open(struct coordinator_core *core);

@@ -201,14 +201,17 @@ static void check_addresses(struct coordinator_core *core)
     }
 }
 
-/* Nothing commits during a transfer, so one that fails is repeated only a few times. */
+/* Nothing commits during a transfer, so one that fails is repeated only a few times. A leader whose
+ * state is outvoted does not wait for the pause that follows the hand-over of an earlier term. */
 static void hand_over(struct coordinator_core *core, uint64_t to, uint64_t now_us)
 {
     struct consensus *consensus = core->env.consensus;
     struct peer_table *peers = &core->peers.table;
     const uint64_t term = consensus->ops->term(consensus);
+    const bool is_outvoted = peers->own.state_verdict == STATE_OUTVOTED;
+    const char *fault = peers->own.fault.kind == PEER_CUT ? "link_down" : "node_slow";
 
-    if (now_us >= peers->hand_over_us) {
+    if (now_us >= peers->hand_over_us || (is_outvoted && core->hand_over_term != term)) {
         core->hand_over_term = term;
         core->hand_over_tries = 0;
     }
@@ -219,8 +222,8 @@ static void hand_over(struct coordinator_core *core, uint64_t to, uint64_t now_u
     core->hand_over_retry_us = now_us + HAND_OVER_RETRY_US;
     peers->hand_over_us = now_us + HAND_OVER_PAUSE_MS * UINT64_C(1000);
     log_warn("coordinator", "handing_over to=%" PRIu64 " reason=%s round_trip_us=%u sync_us=%u", to,
-             peers->own.fault.kind == PEER_CUT ? "link_down" : "node_slow",
-             peers->own.vitals.round_trip_us, peers->own.vitals.sync_us);
+             is_outvoted ? "coordinator_diverged" : fault, peers->own.vitals.round_trip_us,
+             peers->own.vitals.sync_us);
 }
 
 /* During an election, no other follower reaches a leader either. */

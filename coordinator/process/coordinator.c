@@ -49,6 +49,7 @@ static struct daemon_options daemon_options_of(const struct coordinator_options 
         .replace_dead_ms = o->replace_dead_after_s * 1000,
         .balance = o->balance,
         .compare_interval_ms = o->compare_interval_s * 1000,
+        .state_compare_interval_ms = o->compare_interval_s * 1000,
         .clean_interval_ms = o->clean_interval_ms,
         .changelog_keep_ms = o->changelog_keep_ms,
         .recycle_bin_keep_s = (uint32_t)o->recycle_bin_keep_s,

@@ -119,6 +119,9 @@ static void set_health_metrics(const struct coordinator *c, const struct state *
                                 "1 if this coordinator has that verdict",
                                 &(struct metric_label){"verdict", peer_fault_names[kind]}, 1),
                    c->core.peers.table.own.fault.kind == kind);
+    metrics_set_gauge("tidegate_coordinator_state_differs",
+                      "1 if this coordinator's state differs from that of others",
+                      c->core.peers.table.own.state_verdict >= STATE_DISPUTED);
     metrics_set_gauge("tidegate_participants_offline",
                       "participants that are down or unreachable (leader only)",
                       count_offline(c, state, leads));

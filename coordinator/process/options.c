@@ -96,7 +96,8 @@ const struct config_option coordinator_option_table[] = {
     FLAG(balance, "true",
          "Move replicas to even out the disk usage and replica counts of participants.", NULL),
     NUMBER(compare_interval_s, 0, 31536000, "86400",
-           "Seconds between comparisons of the rows of a tablet's replicas; 0 disables them.",
+           "Seconds between comparisons of the rows of a tablet's replicas, and of the "
+           "coordinators' states; 0 disables them.",
            NULL),
 
     NUMBER(clean_interval_ms, 50, 3600000, "2000",

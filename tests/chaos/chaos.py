@@ -40,7 +40,7 @@ from connectors import SINK_DDL, FlinkJob, KafkaTask
 from features import partitioned
 from final import Final
 from history import History
-from ledger import purge, statement
+from ledger import divergence_reports, purge, statement, states_were_compared
 from nodes import ZONES, Cluster
 from readers import FeedConsumer, Maintainer, Scanner, Watcher
 from schedule import KINDS, ExitMonitor, plan_clusters, plan_rounds
@@ -292,6 +292,9 @@ def stop_all(cluster):
         # Reads fall back to the changelog, which would hide a run that was written incorrectly.
         if "runs_discarded" in node.log():
             violations.append(f"{node} found a corrupt run")
+    violations += divergence_reports(cluster)
+    if not states_were_compared(cluster):
+        violations.append("the coordinators never compared their states")
     for violation in violations:
         print("VIOLATION", violation)
     return len(violations)

@@ -29,6 +29,7 @@ DEFAULTS = {
         "drain_s": 1,
         "snapshot_bytes": "1m",
         "participant_lease_ms": 3000,
+        "compare_interval_s": 5,
         **dict(option.split("=") for option in tide.AGGRESSIVE_EXPIRY),
     },
     "participant": {

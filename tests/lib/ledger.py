@@ -34,6 +34,22 @@ def corruption_reports(log):
     return [line for line in log.splitlines() if any(event in line for event in CORRUPTION_EVENTS)]
 
 
+def divergence_reports(cluster):
+    """What the coordinators, also former ones, have logged of states or replicas that differ."""
+    return [
+        f"{node}: {line}"
+        for node in list(cluster.by_name.values())
+        if node.role == "coordinator"
+        for line in node.log().splitlines()
+        if " state_differs " in line or " replicas_differ " in line
+    ]
+
+
+def states_were_compared(cluster):
+    nodes = cluster.coordinators
+    return len(nodes) == 1 or any(" state_agrees " in node.log() for node in nodes)
+
+
 class Load:
     def __init__(self, number, label):
         self.number = number

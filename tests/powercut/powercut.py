@@ -29,10 +29,12 @@ from ledger import (
     check_old_versions,
     check_scan,
     corruption_reports,
+    divergence_reports,
     make_table,
     purge,
     start_cleaning,
     statement,
+    states_were_compared,
 )
 from shim import CUT, NOSYNC, Shim
 
@@ -228,6 +230,9 @@ class PowerCuts:
             cuts = min(TABLE_CUTS, self.options.cuts - number)
             self.table(number, cuts)
             number += cuts
+            self.record(divergence_reports(self.cluster))
+        if not self.violations:
+            tide.wait_until("the states are compared", lambda: states_were_compared(self.cluster))
 
     def report(self, seconds):
         heal = sorted(self.heal_s) or [0.0]
@@ -259,7 +264,7 @@ def main():
         sys.exit("mounting loop devices needs root")
     begin = time.monotonic()
     reserve = ["disk_reserve_bytes=8m"]
-    coordinator = [*reserve, *tide.AGGRESSIVE_EXPIRY]
+    coordinator = [*reserve, *tide.AGGRESSIVE_EXPIRY, "compare_interval_s=2"]
     participant = [*reserve, *tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=200", "load_lease_rate=1"]
     with tide.Cluster(options.coordinators, 3, coordinator, participant) as cluster:
         rig = PowerCuts(options, cluster)

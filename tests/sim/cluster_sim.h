@@ -156,8 +156,9 @@ struct cluster_sim_result {
     uint64_t pack_reads; /* requests for packed changes */
     uint64_t clones;     /* completed */
     uint64_t snapshot_clones, range_repairs;
-    uint64_t comparisons; /* of the replicas of a tablet */
-    uint64_t moved_back;  /* replicas that were live again when the order to delete them arrived */
+    uint64_t comparisons;   /* of the replicas of a tablet */
+    uint64_t agreed_states; /* runs of a coordinator in which a majority confirmed its state */
+    uint64_t moved_back; /* replicas that were live again when the order to delete them arrived */
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
     uint64_t raising, lowering;       /* tablets seen while their replication was changing */
     uint64_t archived, archive_reads; /* transactions evicted; reads of the archive store */

@@ -22,7 +22,8 @@
 
 enum {
     LEASE_MS = 2000,
-    COMPARE_INTERVAL_MS = 8000,          /* for some seeds only */
+    COMPARE_INTERVAL_MS = 8000, /* for some seeds only */
+    STATE_COMPARE_INTERVAL_MS = 1000,
     PARTICIPANT_TIMEOUT_US = 400 * 1000, /* short, so that calls time out and are repeated */
     PAUSE_DELAY_US = 100 * 1000,
     PAUSE_US_MIN = 800 * 1000,
@@ -331,6 +332,18 @@ static void note_lost_pins(struct sim_coordinator *coordinator)
             coordinator->participants[node - 1].pins_lost_us = coordinator->net->world.now_us;
 }
 
+/* No injected fault may make the state of a coordinator differ, or seem to. */
+static void check_state_verdicts(struct sim_coordinator *coordinator)
+{
+    const struct peer_table *peers = &coordinator->core.peers.table;
+    for (uint32_t i = 0; i <= peers->count; i++) {
+        const struct peer_status *peer = i < peers->count ? &peers->list[i] : &peers->own;
+        if (peer->state_verdict >= STATE_DISPUTED)
+            sim_net_fail(coordinator->net, "coordinator %u found different states at index %lu",
+                         coordinator->i + 1, peer->state_report.index);
+    }
+}
+
 static void on_tick(void *data)
 {
     struct sim_coordinator *coordinator = sim_timer_take(data);
@@ -348,6 +361,7 @@ static void on_tick(void *data)
     /* Corruption fails a read; no injected fault may change the rows of a healthy replica. */
     if (coordinator->core.context.counters.mismatches > 0)
         sim_net_fail(coordinator->net, "the leader found healthy replicas with different rows");
+    check_state_verdicts(coordinator);
     sim_coordinator_turn(coordinator);
 }
 
@@ -422,6 +436,7 @@ static struct daemon_options daemon_options_of(const struct sim_net *net,
         .balance = true,
         /* Never with seed % 4 == 3, where only the scrubber may find corruption (cluster_sim.c). */
         .compare_interval_ms = seed % 2 == 0 ? COMPARE_INTERVAL_MS : 0,
+        .state_compare_interval_ms = STATE_COMPARE_INTERVAL_MS,
         .clean_interval_ms = 250,
         .changelog_keep_ms = seed % 3 * 400,
         .recycle_bin_keep_s = sim_recycle_s(seed),
@@ -554,6 +569,8 @@ void sim_coordinator_crash(struct sim_coordinator *coordinator)
     coordinator->net->result->crashes++;
     mem_raft_crash(coordinator->net->mem, coordinator->i);
     coordinator->net->result->comparisons += coordinator->core.context.counters.compared;
+    coordinator->net->result->agreed_states +=
+        coordinator->core.peers.table.own.state_verdict == STATE_AGREED;
     sim_archive_table_shutdown(&coordinator->archive);
     coordinator_core_stop(&coordinator->core);
     sim_archive_cancel(coordinator->net->archive);

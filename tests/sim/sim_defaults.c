@@ -14,6 +14,7 @@ void sim_defaults_apply(struct coordinator_core_options *options)
     daemons->precommit_timeout_ms = o.precommit_timeout_s * 1000;
     daemons->replace_dead_ms = o.replace_dead_after_s * 1000;
     daemons->compare_interval_ms = o.compare_interval_s * 1000;
+    daemons->state_compare_interval_ms = o.compare_interval_s * 1000;
     daemons->clean_interval_ms = o.clean_interval_ms;
     daemons->changelog_keep_ms = o.changelog_keep_ms;
     daemons->archive_after_ms = o.archive_after_s * 1000;

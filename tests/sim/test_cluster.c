@@ -85,6 +85,7 @@ static void test_with_faults(void **state)
         sum.snapshot_clones += result.snapshot_clones;
         sum.clones += result.clones;
         sum.comparisons += result.comparisons;
+        sum.agreed_states += result.agreed_states;
         sum.unbound_crashes += result.unbound_crashes;
         sum.unbound_elections += result.unbound_elections;
         sum.unbound_lagging += result.unbound_lagging;
@@ -102,6 +103,7 @@ static void test_with_faults(void **state)
         (unsigned long)sum.restarts, (unsigned long)sum.snapshots, (unsigned long)sum.installs,
         (unsigned long)sum.reads, (unsigned long)sum.refused_reads, (unsigned long)sum.clones);
     assert_true(sum.clones > 0 && sum.snapshot_clones > 0 && sum.comparisons > 0);
+    assert_true(sum.agreed_states > 0);
     assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
     assert_true(sum.archive_reads > 0 && sum.archive_table_reads > 0);
     assert_true(has_rare_operations(&sum));

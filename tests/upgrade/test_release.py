@@ -10,6 +10,7 @@ import itertools
 import json
 import re
 import threading
+from pathlib import Path
 from urllib.parse import quote
 
 import pymysql
@@ -27,6 +28,7 @@ from object_server import with_s3
 from test_iceberg import assert_keys, start_keeping
 from test_instants import types_of
 from test_labels import assert_refused, expire_versions
+from test_snapshots import grow_state
 
 LEVEL = 5
 READER = tide.basic_auth("reader", "secret")
@@ -474,6 +476,26 @@ def test_both_releases_replay_the_log_alike(release, cluster, s3):
     node.start()
     c.make_leader(node)
     c.wait_equal_states()
+
+
+def test_upgraded_coordinators_agree(release, cluster, s3):
+    """One restores a snapshot of the previous release, and the others replay its whole log."""
+    c = cluster(3, 3, programs=release)
+    restoring = c.follower()
+    restoring.stop()
+    restoring.set_option("snapshot_bytes", "64k")
+    restoring.start()
+    c.sql("CREATE USER reader IDENTIFIED BY 'secret'")
+    populate(c, "d", s3)
+    populate_level_2(c, "d")
+    populate_level_4(c, "d")
+    grow_state(c, "large")
+    tide.wait_until("it has a snapshot", lambda: list(Path(restoring.data).glob("raft/snap*.meta")))
+    upgrade_at_once(c)
+    for node in c.coordinators:
+        restoring.wait_log(f"state_agrees id={node.id}")
+    assert "restored index" in restoring.log()
+    assert not any("state_differs" in node.log() for node in c.coordinators)
 
 
 def test_backup_and_recycle_bin(release, cluster, s3, tmp_path):

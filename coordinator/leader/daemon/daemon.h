@@ -28,7 +28,8 @@ struct daemon_options {
     uint64_t precommit_timeout_ms; /* measured from the precommit */
     uint64_t replace_dead_ms;      /* 0: never */
     bool balance;
-    uint64_t compare_interval_ms; /* 0: never */
+    uint64_t compare_interval_ms;       /* of a tablet's replicas; 0: never */
+    uint64_t state_compare_interval_ms; /* of the coordinators' states; 0: never */
     uint64_t clean_interval_ms;
     uint64_t changelog_keep_ms;  /* 0: until the versions expire */
     uint32_t recycle_bin_keep_s; /* 0: no recycle bin */

@@ -197,6 +197,7 @@ uint64_t coordinator_verdict_update(struct peer_table *peers, const struct coord
                                     uint64_t now_us)
 {
     const struct far_ends ends = {peers, participants};
+    const bool is_outvoted = peers->own.state_verdict == STATE_OUTVOTED;
     const struct peer_status *best = NULL;
 
     judge(&ends, &peers->own, now_us);
@@ -204,13 +205,13 @@ uint64_t coordinator_verdict_update(struct peer_table *peers, const struct coord
         const struct coordinator_record *member = coordinators_find(members, peer->id);
 
         judge(&ends, peer, now_us);
-        if (peers->own.score < SCORE_VERDICT || member == NULL ||
+        if ((peers->own.score < SCORE_VERDICT && !is_outvoted) || member == NULL ||
             member->status != COORDINATOR_VOTING || !is_current(peers, peer, now_us) ||
             !peer_table_can_lead(peers, peer->id, wall_us, now_us))
             continue;
         /* A bad link to one follower delays no commit. */
         const struct peer_fault fault = compare(&ends, &peers->own, peer);
-        if (((fault.kind != PEER_FINE && fault.coordinator == 0) ||
+        if ((is_outvoted || (fault.kind != PEER_FINE && fault.coordinator == 0) ||
              is_unreachable_unlike(peers, peer, now_us)) &&
             (best == NULL || peer->vitals.round_trip_us < best->vitals.round_trip_us))
             best = peer;

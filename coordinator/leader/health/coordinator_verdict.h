@@ -11,7 +11,7 @@
 enum { HAND_OVER_PAUSE_MS = 60000 };
 
 /* Call once per round. Updates the verdict on each coordinator, and returns the voter to which this node
- * should hand over if it leads, or 0. */
+ * should hand over if it leads, or 0. For a node whose state is outvoted, any voter that can lead will do. */
 uint64_t coordinator_verdict_update(struct peer_table *peers, const struct coordinators *members,
                                     const struct participants *participants, uint64_t wall_us,
                                     uint64_t now_us);

@@ -55,6 +55,7 @@ void peer_table_update(struct peer_table *peers, const struct msg_status_reply *
     peer->applied_us = status->last_timestamp_us;
     peer->applied = status->applied;
     peer->gaps_hash = status->gaps_hash;
+    peer->state_report = status->state_report;
     peer->disk = status->disk;
     peer->disk_free_bytes = status->disk_free_bytes;
     peer->log_check = status->log_check;
@@ -144,12 +145,14 @@ bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t w
                          uint64_t now_us)
 {
     const struct peer_status *peer = peer_table_find(peers, id);
-    /* A distant leader is better than one that cannot write. */
-    const bool is_urgent =
-        peers->own.disk != STATUS_DISK_OK || peers->own.vitals.stalled_ms > PEER_WRITE_MS_MAX;
+    /* A distant leader is better than one that cannot write, or has a wrong state. */
+    const bool is_urgent = peers->own.disk != STATUS_DISK_OK ||
+                           peers->own.vitals.stalled_ms > PEER_WRITE_MS_MAX ||
+                           peers->own.state_verdict == STATE_OUTVOTED;
 
     return peer_table_is_alive(peers, id, now_us) && !peer->is_stopping &&
-           peer->disk == STATUS_DISK_OK && peer->vitals.stalled_ms <= PEER_WRITE_MS_MAX &&
+           peer->state_verdict != STATE_OUTVOTED && peer->disk == STATUS_DISK_OK &&
+           peer->vitals.stalled_ms <= PEER_WRITE_MS_MAX &&
            (peer->fault.kind == PEER_FINE || (peer->fault.kind == PEER_SLOW && is_urgent)) &&
            peer_table_check_clock(peers, id, wall_us, now_us) == PEER_CLOCK_OK;
 }

@@ -35,6 +35,14 @@ struct peer_fault {
 };
 extern const char *const peer_fault_names[]; /* by kind, as in the API and the metrics */
 
+/* See state_verdict.h. */
+enum state_verdict {
+    STATE_UNCOMPARED = 0,
+    STATE_AGREED,   /* its state equals that of a majority */
+    STATE_DISPUTED, /* it differs from another, and no majority agrees */
+    STATE_OUTVOTED  /* it differs from that of a majority */
+};
+
 struct peer_status {
     uint64_t id;
     char rpc[ADDRESS_BYTES];
@@ -46,6 +54,8 @@ struct peer_status {
     uint64_t applied_us; /* the timestamp of its state */
     struct log_point applied;
     uint64_t gaps_hash;
+    struct state_report state_report;
+    enum state_verdict state_verdict;
     enum status_disk disk;
     uint64_t disk_free_bytes;
     uint32_t alarms;
@@ -65,8 +75,9 @@ struct peer_table {
     uint32_t count;
     struct peer_status list[PEER_TABLE_MAX]; /* without this node */
     uint64_t self;
-    struct peer_status own; /* this node; only `disk`, `zone`, `vitals`, `fault` and `score` */
-    uint64_t hand_over_us;  /* no leader hands over before then */
+    /* This node; only `disk`, `zone`, `vitals`, `applied_index`, `state_report` and the verdicts. */
+    struct peer_status own;
+    uint64_t hand_over_us; /* no leader hands over before then */
 };
 
 const struct peer_status *peer_table_find(const struct peer_table *peers, uint64_t id);
@@ -87,7 +98,7 @@ enum peer_clock peer_table_check_clock(const struct peer_table *peers, uint64_t 
                                        uint64_t wall_us, uint64_t now_us);
 /* True if the peer may become leader: it is alive and not stopping, has a working disk with free
  * space and no verdict against it, and its clock agrees with the others. It may be slow if this
- * node's own disk is full or stalled. */
+ * node's own disk is full or stalled, or its own state is outvoted. */
 bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t wall_us,
                          uint64_t now_us);
 /* Sets the state of a peer's disk. Returns false if the peer has not responded recently. */

@@ -249,6 +249,11 @@ static int check_transfer(const struct call *call, struct tg_errmsg *msg)
         return tg_fail(msg, TG_REFUSED,
                        "cannot transfer leadership: coordinator %lu is not responding",
                        (unsigned long)id);
+    if (consensus_is_outvoted(call->calls->consensus, id))
+        return tg_fail(msg, TG_REFUSED,
+                       "cannot transfer leadership: the state of coordinator %lu differs from that "
+                       "of the majority; see docs/operate/runbook.md#coordinators-differ",
+                       (unsigned long)id);
     return 0;
 }
 

@@ -90,10 +90,14 @@ PROBLEM(clock_behind_log, CRITICAL, 0, "TidegateClockBehindLog",
     "The leader's clock is behind the time of the last commit: it was ahead earlier, or is behind now. Until it catches up, commits get wrong times, and reads as of a time and reads of tables with a row TTL are refused. No rows are lost.",
     "Check the clocks of the coordinators, and correct them if they are wrong. If they are right, wait for as long as the metric tidegate_clock_behind_seconds says, or move to a new cluster with a backup. Do not set the clocks ahead.",
     "runbook.md#the-clock-was-wrong")
-PROBLEM(coordinator_diverged, CRITICAL, 0, "",
-    "These coordinators have applied other log entries than the leader, because coordinators were started from old copies of their directories. If one of them leads, tables, labels and grants may change.",
-    "Stop the coordinator that was down while the others were restored, even if it is not listed here. Move its directory aside, and replace it as the runbook describes. The commits that only it has are lost.",
-    "runbook.md#a-coordinator-has-an-old-directory")
+PROBLEM(coordinator_diverged, CRITICAL, 0, "TidegateCoordinatorsDiffer",
+    "The state of these coordinators differs from that of the others, because of a bug or faulty memory, or because coordinators were started from old copies of their directories. If one of them leads, tables, labels and grants may change, and loads may store wrong values.",
+    "If coordinators were restored from old copies, stop the one that was down meanwhile, even if it is not listed here; the commits that only it has are lost. Otherwise stop the listed one. Keep its directory and log, and replace it as the runbook describes.",
+    "runbook.md#coordinators-differ")
+PROBLEM(coordinators_differ, CRITICAL, 0, "TidegateCoordinatorsDiffer",
+    "The states of these coordinators differ, because of a bug or faulty memory, and no majority agrees. The leader's state may be the wrong one.",
+    "Keep their directories and logs. Start the coordinators that are down, and run the same build on all, so that a majority can decide. If none does, follow the runbook.",
+    "runbook.md#coordinators-differ")
 PROBLEM(leader_not_responding, WARNING, 0, "TidegateNoLeader",
     "The leader did not report the status. It is busy, has just failed, cannot be reached from here, or runs an older version.",
     "Try again, or ask it directly: `tidegate status --url ADDRESS`",

@@ -23,6 +23,7 @@ struct node_facts {
     bool has_crashed; /* recently; known even if the node is no longer online */
     /* Coordinators only. */
     bool votes, is_lagging, has_wrong_clock, has_diverged;
+    bool is_state_disputed; /* it differs from another, and no majority agrees */
     /* Known even if the node is not online; see zone_risk.h. */
     bool lacks_zone, is_critical_voter;
 };

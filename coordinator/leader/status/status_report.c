@@ -90,6 +90,8 @@ static void judge_node(struct report *report, const struct node_facts *node, uin
     /* If the leader's log is the old one, that coordinator must not be replaced. */
     add_if(report, node->has_diverged && !report->facts->log_is_old, PROBLEM_coordinator_diverged,
            coordinator, NULL);
+    add_if(report, node->is_state_disputed && !report->facts->log_is_old,
+           PROBLEM_coordinators_differ, coordinator, NULL);
     add_if(report, node->slow != SLOW_NONE,
            node->slow == SLOW_DISK_STALLED ? PROBLEM_disk_stalled
            : node->slow == SLOW_LINK_DOWN  ? PROBLEM_link_down

@@ -143,6 +143,9 @@ static void add_coordinator(struct status_source *source, uint64_t id, const cha
                                                 peer->gaps_hash);
     }
     node->has_crashed = activity_has_recent_crash(activities_of_coordinator(source, id));
+    const struct peer_status *judged = id == context->self ? &context->peers->own : peer;
+    node->has_diverged |= judged != NULL && judged->state_verdict == STATE_OUTVOTED;
+    node->is_state_disputed = judged != NULL && judged->state_verdict == STATE_DISPUTED;
     node->has_wrong_clock =
         peer_table_check_clock(context->peers, id, clock_wall_us(context->clock), now_us) >=
         PEER_CLOCK_AHEAD;

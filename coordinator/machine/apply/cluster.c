@@ -74,6 +74,15 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
     return 0;
 }
 
+int apply_hash_state(struct state *state, const struct command_hash_state *command,
+                     struct apply_result *result)
+{
+    (void)command, (void)result;
+    state->hash_request.seq = state->seq;
+    state->hash_request.elapsed_ms = state->elapsed_ms;
+    return 0;
+}
+
 /* A hold names its owner, so a new user would own those that a dropped namesake left. */
 static void holds_disown(struct state *state, const char *user)
 {

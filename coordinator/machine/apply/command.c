@@ -312,6 +312,7 @@ bool command_changes_past_reads(const struct command *command)
     case COMMAND_TIMELINE_SUMMARIZE:
     case COMMAND_ARCHIVE_EXPIRE:
     case COMMAND_AUDIT:
+    case COMMAND_HASH_STATE:
     case COMMAND_HOLD_SET:
     case COMMAND_BACKUP_HOLD:
     case COMMAND_BACKUP_RENEW:

@@ -68,6 +68,10 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
  * verified. */
 #define COMMAND_RECOVER_FIELDS(F) F(UINT(uint32_t), skipped_ids)
 
+/* HASH_STATE has every coordinator hash its state after this log entry; see core/state_comparison.c. */
+#define COMMAND_HASH_STATE_FIELDS(F) \
+    F(UINT(uint64_t), leader) /* that proposed it; for --show-entry */
+
 /* SKIP_IDS raises the counters far above those of the cluster that a backup is from. */
 #define COMMAND_SKIP_IDS_FIELDS(F)                                                       \
     F(UINT(txn_id), next_txn)                                                            \
@@ -593,6 +597,8 @@ RECORD_DECLARE(precommit_copy, PRECOMMIT_COPY_FIELDS);
         X(SET_TIME_ZONE, 170, time_zone, apply_set_time_zone, 2, STATEMENT(time_zone))             \
     BODY(recover, COMMAND_RECOVER_FIELDS, )                                                        \
         X(RECOVER, 71, recover, apply_recover, 1)                                                  \
+    BODY(hash_state, COMMAND_HASH_STATE_FIELDS, )                                                  \
+        X(HASH_STATE, 72, hash_state, apply_hash_state, 5)                                         \
     BODY(skip_ids, COMMAND_SKIP_IDS_FIELDS, )                                                      \
         X(SKIP_IDS, 212, skip_ids, apply_skip_ids, 3)                                              \
     BODY(backup_hold, COMMAND_BACKUP_HOLD_FIELDS, )                                                \

@@ -100,6 +100,7 @@ void load_leases_end_after(struct state *state, const struct command *command, b
     case COMMAND_TXN_VISIBLE_SEALED:
     case COMMAND_TXN_EVICT:
     case COMMAND_ARCHIVE_CREATE:
+    case COMMAND_HASH_STATE:
     case COMMAND_TIMELINE_EVICT:
     case COMMAND_TIMELINE_SUMMARIZE:
     case COMMAND_HOLD_SET:

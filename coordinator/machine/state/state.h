@@ -78,6 +78,10 @@ struct state {
     /* Counts the commands that may have grown the state by much, each by at most STATE_GROWTH_MAX.
      * Local to this process; not in snapshots. */
     uint64_t growth_steps;
+    /* `seq` and `elapsed_ms` at the last COMMAND_HASH_STATE. Local to this process; not in snapshots. */
+    struct {
+        uint64_t seq, elapsed_ms;
+    } hash_request;
 };
 
 enum { STATE_GROWTH_MAX = 24 * 1024 * 1024 }; /* bytes of the largest table that can be created */

@@ -86,6 +86,7 @@ static void handle_status(struct dispatch_request *request)
     reply->last_timestamp_us = state->timestamp_us;
     reply->applied = state_log_point(state);
     reply->gaps_hash = log_gaps_hash(&state->gaps);
+    reply->state_report = dispatch->consensus->state_report;
     reply->in_cluster = dispatch->in_cluster && state->cluster_uuid[0] == '\0';
     reply->wall_us = clock_wall_us(dispatch->clock);
     reply->disk = dispatch->disk;

@@ -15,6 +15,22 @@
 
 #include "tests/lib/raft_cluster.h"
 
+static void test_outvoted_coordinator_is_no_successor(void **state)
+{
+    (void)state;
+    struct raft_cluster cluster;
+    raft_cluster_open(&cluster, 1 << 20);
+    const unsigned leader = raft_cluster_elect(&cluster);
+    struct consensus *consensus = raft_node_consensus(cluster.nodes[leader].raft);
+    for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++)
+        if (i != leader)
+            consensus->outvoted[consensus->outvoted_count++] = i + 1;
+    assert_int_equal(consensus->ops->transfer(consensus, 0), TG_NOT_FOUND);
+    consensus->outvoted_count--;
+    assert_int_equal(consensus->ops->transfer(consensus, 0), 0);
+    raft_cluster_close(&cluster);
+}
+
 /* ---- clocks ---- */
 
 static void test_leader_with_clock_ahead_steps_down(void **state)
@@ -152,6 +168,7 @@ static void test_remove_and_add_server(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_outvoted_coordinator_is_no_successor),
         cmocka_unit_test(test_leader_with_clock_ahead_steps_down),
         cmocka_unit_test(test_leader_elected_with_clock_ahead_appends_an_entry),
         cmocka_unit_test(test_wait_for_peer_clocks_is_bounded),

@@ -107,6 +107,7 @@ static void expect_problems_of_nodes(void)
     CASE(f.log_is_old = true, "failing failing log_is_old");
     CASE(f.clock_is_behind_log = true, FINE " clock_behind_log");
     CASE(c[1].has_diverged = true, FINE " coordinator_diverged");
+    CASE(c[0].is_state_disputed = c[1].is_state_disputed = true, FINE " coordinators_differ");
     CASE((f.log_is_old = true, c[1].has_diverged = true), "failing failing log_is_old");
     CASE((f.log_is_old = true, c[2].is_online = false), "failing failing log_is_old");
     assert_non_null(strstr(json, "\"id\":3,\"http\":\"\",\"condition\":\"down\""));
