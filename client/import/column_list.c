@@ -10,6 +10,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/utf8.h"
+#include "common/catalog/feed_field.h"
 #include "common/catalog/schema.h"
 #include "common/types/type_widen.h"
 
@@ -38,10 +39,15 @@ bool column_name_is_valid(struct slice name)
     return strlen(text) == name.len && schema_check_name(text, NULL) == 0;
 }
 
-bool column_name_is_reserved(struct slice name)
+static bool is_hidden(struct slice name)
 {
     return name.len >= strlen(HIDDEN_PREFIX) &&
            ascii_equal_nocase(slice_of(name.data, strlen(HIDDEN_PREFIX)), HIDDEN_PREFIX);
+}
+
+bool column_name_is_reserved(struct slice name)
+{
+    return is_hidden(name) || feed_field_find(name) != FEED_FIELD_NONE;
 }
 
 /* Copies whole characters, with a space for each run of those that `out` cannot hold. */
@@ -74,8 +80,10 @@ void column_name_derive(struct slice field, uint32_t number, char name[NAME_BYTE
     while (len > 0 && name[len - 1] == ' ')
         len--;
     strcpy(name + len, suffix);
-    if (column_name_is_reserved(slice_str(name)))
+    if (is_hidden(slice_str(name)))
         memmove(name, name + 2, strlen(name) - 1);
+    if (feed_field_find(slice_str(name)) != FEED_FIELD_NONE)
+        strcat(name, "_");
     if (name[0] == '\0')
         strcpy(name, "_");
 }

@@ -28,7 +28,7 @@ struct column_list {
 
 void column_list_close(struct column_list *list);
 bool column_name_is_valid(struct slice name);
-/* Whether CREATE TABLE keeps the name for hidden columns. */
+/* Whether the name is kept for hidden columns, or for a field of the change feed. */
 bool column_name_is_reserved(struct slice name);
 /* Makes a valid name out of a field's name. A `number` other than 0 is appended. */
 void column_name_derive(struct slice field, uint32_t number, char name[NAME_BYTES]);

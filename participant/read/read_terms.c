@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/catalog/column_time.h"
 #include "common/catalog/declared_type.h"
+#include "common/catalog/feed_field.h"
 #include "common/catalog/key_prefix.h"
 #include "common/catalog/row_key.h"
 #include "participant/read/read_request.h"
@@ -200,15 +201,21 @@ static int select_keys(const struct read_request *request, const struct msg_read
 static bool is_metadata_field(const struct read_request *request, const struct read_terms *terms,
                               const char *name)
 {
-    bool arrow = request->format == RESULT_ARROW;
-
-    if (request->kind == READ_CHANGES)
-        return strcasecmp(name, "_version") == 0 || strcasecmp(name, "_time_us") == 0 ||
-               strcasecmp(name, "_op") == 0 || strcasecmp(name, "_action") == 0 ||
-               (request->of_database && strcasecmp(name, "_table") == 0) ||
-               ((arrow || terms->rules >= 0) && strcasecmp(name, "_omitted") == 0) ||
-               (arrow && (strcasecmp(name, "_partition") == 0 || strcasecmp(name, "_values") == 0));
-    return terms->delete_sign >= 0 && !request->for_backup && strcasecmp(name, "_deleted") == 0;
+    if (request->kind != READ_CHANGES)
+        return terms->delete_sign >= 0 && !request->for_backup && strcasecmp(name, "_deleted") == 0;
+    switch (feed_field_find(slice_str(name))) {
+    case FEED_FIELD_ALWAYS:
+        return true;
+    case FEED_FIELD_OF_DATABASE:
+        return request->of_database;
+    case FEED_FIELD_IN_ARROW:
+        return request->format == RESULT_ARROW;
+    case FEED_FIELD_IN_ARROW_OR_PARTIAL:
+        return request->format == RESULT_ARROW || terms->rules >= 0;
+    case FEED_FIELD_NONE:
+        break;
+    }
+    return false;
 }
 
 /* Opening a zone can cost a file read, which most gets do without. */

@@ -163,6 +163,14 @@ def test_impossible_change_leaves_the_table_alone(tool):
     assert columns(tool, "fixed") == before | {"n": "decimal(11,1)"}
 
 
+def test_new_columns_do_not_stop_the_change_feed(tool):
+    tool.load("fed", lines({"k": 1, "_op": "a"}), "--create")
+    tool.load("fed", lines({"k": 2, "_op": "b", "_version": 7}), "--evolve")
+    assert list(columns(tool, "fed")) == ["k", "_op_", "_version_"]
+    feed = tide.request(tool.c.address(), "GET", "/api/d/fed/_changes?after=earliest")
+    assert '"_op":"insert","k":2,"_op_":"b","_version_":7}' in feed.text()
+
+
 def test_new_instants(tool):
     tool.c.sql("CREATE TABLE d.instants (k INT, s STRUCT<a:INT>) UNIQUE KEY(k)")
     text = "2026-01-01T12:00:00+02:00"

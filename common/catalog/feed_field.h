@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The names of the fields that the change feed adds to a row. A column with such a name makes the feed of its
+ * table fail, and that of its database. So code that names columns after its input must avoid them. */
+#ifndef TG_COMMON_CATALOG_FEED_FIELD_H
+#define TG_COMMON_CATALOG_FEED_FIELD_H
+
+#include "common/base/buf.h"
+
+/* The feeds whose rows have a field. */
+enum feed_field_use {
+    FEED_FIELD_NONE,
+    FEED_FIELD_ALWAYS,
+    FEED_FIELD_OF_DATABASE,
+    FEED_FIELD_IN_ARROW,
+    FEED_FIELD_IN_ARROW_OR_PARTIAL /* also in JSON, if the table can have rows that omit columns */
+};
+
+/* Ignores case, as many JSON decoders and loads do. */
+enum feed_field_use feed_field_find(struct slice name);
+
+#endif
