@@ -6,6 +6,8 @@
 #include <dirent.h>
 #include <inttypes.h>
 #include <netinet/in.h>
+#include <pthread.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <sys/socket.h>
@@ -15,19 +17,27 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/base/loop_progress.h"
 #include "common/base/machine.h"
 #include "common/base/thread_pool.h"
 
-enum { SLOW_DISK_BYTES_PER_MS = 2048, REFUSALS_PER_TICK_MAX = 4096 };
+enum { SLOW_DISK_BYTES_PER_MS = 2048, REFUSALS_PER_TICK_MAX = 4096, CRASH_REPORT_MS = 10000 };
 
 enum watchdog_action watchdog_step(struct watchdog_stall *stall,
-                                   const struct watchdog_sample *sample)
+                                   const struct watchdog_sample *sample, uint64_t turn_ms_max)
 {
     const uint64_t writing_ms = MIN(sample->sync_ms, sample->sync_bytes / SLOW_DISK_BYTES_PER_MS);
 
     stall->loop_ms = sample->has_turned ? 0 : stall->loop_ms + WATCHDOG_TICK_MS;
     stall->loop_ms -= MIN(stall->loop_ms, sample->busy_ms);
     stall->disk_ms = MIN(stall->disk_ms + WATCHDOG_TICK_MS, sample->sync_ms - writing_ms);
+    stall->turn_ms =
+        sample->has_turned || sample->has_progressed ? 0 : stall->turn_ms + WATCHDOG_TICK_MS;
+    if (stall->turn_ms >= turn_ms_max) {
+        const bool was_mostly_blocked = stall->loop_ms >= WATCHDOG_EXIT_MS / 2;
+
+        return was_mostly_blocked ? WATCHDOG_EXIT : WATCHDOG_ABORT;
+    }
     const uint64_t ms = MAX(stall->loop_ms, stall->disk_ms);
     return ms >= WATCHDOG_EXIT_MS                     ? WATCHDOG_EXIT
            : stall->loop_ms >= WATCHDOG_DISCONNECT_MS ? WATCHDOG_DISCONNECT
@@ -40,6 +50,9 @@ struct watchdog {
     struct sync_times (*syncs)(void *data);
     void *data;
     struct loop_timer *timer;
+    pthread_t loop_thread;
+    atomic_bool *has_progressed; /* of that thread */
+    uint64_t turn_ms_max;
     struct thread_pool *thread, *logger;
     atomic_bool has_turned, is_unready, is_logging;
     atomic_uint_fast64_t sync_ms, sync_bytes;
@@ -59,6 +72,11 @@ static void write_log(void *data)
 
     if (w->logged == WATCHDOG_NONE)
         log_info("watchdog", "resumed");
+    else if (w->logged == WATCHDOG_ABORT)
+        log_error("watchdog",
+                  "spinning turn_ms=%" PRIu64
+                  " action=aborting hint=\"report the stack that follows\"",
+                  w->logged_stall.turn_ms);
     else
         log_write(w->logged >= WATCHDOG_DISCONNECT ? LOG_ERROR : LOG_WARN, "watchdog",
                   "stalled sync_ms=%" PRIu64 " loop_ms=%" PRIu64
@@ -100,6 +118,17 @@ static void disconnect_all(void)
     closedir(fds);
 }
 
+_Noreturn static void end_process(const struct watchdog *w, enum watchdog_action action)
+{
+    (void)thread_pool_sleep(WATCHDOG_TICK_MS); /* for the logger */
+    if (action == WATCHDOG_ABORT) {
+        /* The crash handler reports the stack of the thread that gets the signal. */
+        pthread_kill(w->loop_thread, SIGABRT);
+        (void)thread_pool_sleep(CRASH_REPORT_MS);
+    }
+    _exit(EX_SOFTWARE);
+}
+
 static uint64_t tick(void *data)
 {
     struct watchdog *w = data;
@@ -110,10 +139,12 @@ static uint64_t tick(void *data)
     w->due_ms = now_ms + WATCHDOG_TICK_MS;
     const uint64_t busy_ms = machine_main_thread_busy_us() / 1000;
     const struct watchdog_sample sample = {.has_turned = atomic_exchange(&w->has_turned, false),
+                                           .has_progressed =
+                                               atomic_exchange(w->has_progressed, false),
                                            .busy_ms = busy_ms - w->busy_ms,
                                            .sync_ms = atomic_load(&w->sync_ms),
                                            .sync_bytes = atomic_load(&w->sync_bytes)};
-    const enum watchdog_action action = watchdog_step(&w->stall, &sample);
+    const enum watchdog_action action = watchdog_step(&w->stall, &sample, w->turn_ms_max);
 
     w->busy_ms = busy_ms;
     atomic_store(&w->is_unready, action >= WATCHDOG_UNREADY);
@@ -125,10 +156,8 @@ static uint64_t tick(void *data)
     }
     if (action >= WATCHDOG_DISCONNECT)
         disconnect_all();
-    if (action == WATCHDOG_EXIT) {
-        (void)thread_pool_sleep(WATCHDOG_TICK_MS); /* for the logger */
-        _exit(EX_SOFTWARE);
-    }
+    if (action >= WATCHDOG_EXIT)
+        end_process(w, action);
     return WATCHDOG_TICK_MS;
 }
 
@@ -146,7 +175,11 @@ struct watchdog *watchdog_open(struct loop *loop, struct sync_times (*syncs)(voi
                                void *data)
 {
     struct watchdog *w = tg_must_calloc(1, sizeof *w);
+    const char *test_ms = getenv("TIDEGATE_TEST_TURN_MS");
 
+    w->turn_ms_max = test_ms != NULL ? strtoull(test_ms, NULL, 10) : WATCHDOG_EXIT_MS;
+    w->loop_thread = pthread_self();
+    w->has_progressed = loop_progress_flag();
     w->syncs = syncs;
     w->data = data;
     w->busy_ms = machine_main_thread_busy_us() / 1000;

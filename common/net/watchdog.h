@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A thread that watches a node's event loop and disk. A node resumes by itself when a stall ends, so a
  * cluster needs no supervisor to survive a stall of all its disks. See "Disk stalled" in
- * docs/operate/runbook.md. */
+ * docs/operate/runbook.md. A loop that runs for five minutes without ending its turn is aborted, so that
+ * the crash report has its stack. Work that may take that long must use base/loop_progress.h. */
 #ifndef TG_COMMON_NET_WATCHDOG_H
 #define TG_COMMON_NET_WATCHDOG_H
 
@@ -24,11 +25,13 @@ enum watchdog_action {
     WATCHDOG_LOG,
     WATCHDOG_UNREADY,
     WATCHDOG_DISCONNECT, /* only if the loop is blocked, and so cannot refuse requests */
-    WATCHDOG_EXIT
+    WATCHDOG_EXIT,
+    WATCHDOG_ABORT /* the loop spins */
 };
 
 struct watchdog_sample {
     bool has_turned;              /* the event loop has run since the last tick */
+    bool has_progressed;          /* its thread has reported progress since then */
     uint64_t busy_ms;             /* for which its thread ran or waited for a CPU since then */
     uint64_t sync_ms, sync_bytes; /* the age of the oldest running sync, and the size of all */
 };
@@ -36,11 +39,13 @@ struct watchdog_sample {
 /* How long the event loop and the disk have been stalled. Starts zeroed. */
 struct watchdog_stall {
     uint64_t loop_ms, disk_ms;
+    uint64_t turn_ms; /* since the loop last turned or reported progress, whether busy or blocked */
 };
 
-/* A tick counts as WATCHDOG_TICK_MS however late it is, so a suspended process is not stalled. */
+/* A tick counts as WATCHDOG_TICK_MS however late it is, so a suspended process is not stalled.
+ * `turn_ms_max` is WATCHDOG_EXIT_MS, except in tests. */
 enum watchdog_action watchdog_step(struct watchdog_stall *stall,
-                                   const struct watchdog_sample *sample);
+                                   const struct watchdog_sample *sample, uint64_t turn_ms_max);
 
 /* ---- the thread; call these on the loop's thread ---- */
 

@@ -17,6 +17,7 @@
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "common/base/log_line.h"
+#include "common/base/loop_progress.h"
 #include "common/base/whole_file.h"
 #include "coordinator/consensus/libraft_compat/raft_guard.h"
 #include "coordinator/machine/apply/batch.h"
@@ -248,6 +249,7 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
     const uint64_t hash_request = shell->state->hash_request.seq;
     int err = 0;
     raft_fsm_watch_replay(shell, index);
+    loop_progress_report(); /* a replay applies all entries in one turn */
     applying_index = index;
     if (rejected_entries_match(&shell->marks, index, entry))
         log_warn("raft", "skipped rejected entry index=%lu", (unsigned long)index);

@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/loop_progress.h"
 #include "common/codec/msgpack.h"
 #include "coordinator/machine/state/invariants.h"
 #include "coordinator/machine/state/table_schemas.h"
@@ -328,6 +329,7 @@ static void decode_table(struct cursor *cursor, struct state *state, bool strip)
 {
     struct catalog *catalog = &state->catalog;
     struct table *table = tg_must_calloc(1, sizeof *table);
+    loop_progress_report();
     record_read(table_record, cursor, table);
     if (cursor->err == 0 && !(fits_catalog(catalog, table) && times_are_closed(state, table)))
         cursor_fail(cursor, TG_CORRUPT);

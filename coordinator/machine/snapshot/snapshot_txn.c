@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/loop_progress.h"
 #include "common/codec/msgpack.h"
 #include "coordinator/machine/state/precommit.h"
 
@@ -98,8 +99,10 @@ static void decode_list(struct cursor *cursor, struct state *state, struct txn_l
                         bool strip)
 {
     uint32_t count = mp_read_array(cursor, UINT32_MAX);
-    for (uint32_t i = 0; cursor->err == 0 && i < count; i++)
+    for (uint32_t i = 0; cursor->err == 0 && i < count; i++) {
         decode_txn(cursor, state, list, strip);
+        loop_progress_report();
+    }
 }
 
 void txn_table_decode(struct cursor *cursor, struct state *state, bool strip)
