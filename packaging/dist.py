@@ -68,6 +68,26 @@ def package_of(path):
     return owner[1]
 
 
+def upstream_identity(name, version):
+    """The fields of a pinned library's component by which scanners find its advisories."""
+    pins = (SOURCE / "scripts/pins.txt").read_text()
+    rows = "\n".join(re.findall(rf"^{re.escape(name)} +(.*)", pins, re.M))
+    github = r"^from +(https://github.com/([^/]+/[^/]+))/(?:archive/refs/tags/(.*)\.tar\.gz$)?"
+    url, repository, tag = re.search(github, rows, re.M).groups()
+    if npm := re.search(r"^from +npm:(.*)", rows, re.M):
+        purl = f"pkg:npm/{npm[1]}"
+    else:
+        purl = f"pkg:github/{repository.lower()}@{quote(tag, safe='')}"
+    identity = {"purl": purl, "externalReferences": [{"type": "vcs", "url": url}]}
+    if cpe := re.search(r"^cpe +(.*)", rows, re.M):
+        identity["cpe"] = f"cpe:2.3:a:{cpe[1]}:{version}:*:*:*:*:*:*:*"
+    return identity
+
+
+def patches_of(name):
+    return [p.relative_to(SOURCE) for p in sorted(SOURCE.glob(f"scripts/patches/{name}/*.patch"))]
+
+
 class Bundle:
     """The archive's directory, and the components of its bill of materials."""
 
@@ -75,7 +95,7 @@ class Bundle:
         self.root = root
         self.components = {}
         self.source_packages = set()  # NAME=VERSION
-        self.pinned_sources = []  # NAME VERSION
+        self.pinned_sources = []  # lines of SOURCES.txt
 
     def add_package(self, package, kind="library"):
         """Records a package and copies its license. Returns its component."""
@@ -136,6 +156,17 @@ class Bundle:
         for program in programs:
             output("patchelf", "--force-rpath", "--set-rpath", "$ORIGIN/../lib/tidegate", program)
 
+    def add_pinned(self, name, version):
+        """Lists a library of scripts/pins.txt for SOURCES.txt. Returns fields of its component."""
+        fields = {"version": version} | upstream_identity(name, version)
+        patches = patches_of(name)
+        self.pinned_sources.append(f"{name} {version}, {'changed by' if patches else 'unchanged'}")
+        self.pinned_sources += [f"    {patch}" for patch in patches]
+        if patches:
+            listed = [{"type": "unofficial", "diff": {"url": str(patch)}} for patch in patches]
+            fields["pedigree"] = {"patches": listed}
+        return fields
+
     def add_compiled_in(self, deps):
         copyright = (self.root / DOC / "copyright").read_text()
         licenses = dict(re.findall(r"^Work: (.*)\n(?:.+\n)+?License: (.*)", copyright, re.M))
@@ -149,9 +180,9 @@ class Bundle:
             if stamp.exists():
                 component = self.components[name] = {"type": "library", "name": name}
                 if name in pins:
-                    version = stamp.read_text().split()[0]
-                    self.pinned_sources.append(f"{name} {version}")
-                    component |= {"version": version, "purl": f"pkg:generic/{name}@{version}"}
+                    component |= self.add_pinned(name, stamp.read_text().split()[0])
+                else:  # that copy has no version of its own
+                    component["purl"] = "pkg:github/dvidelabs/flatcc"
             elif file:
                 component = self.add_package(package_of(file))
             else:

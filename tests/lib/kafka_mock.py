@@ -2,12 +2,15 @@
 """librdkafka's mock broker, in this process. It keeps only about 5 MB per partition and does not hide
 aborted transactions; tests/sources has a real broker."""
 
+import bisect
 import contextlib
 import ctypes
+import io
 import socket
 import socketserver
 import struct
 import threading
+import time
 from ctypes import c_char_p, c_int64, c_size_t, c_void_p
 
 import tide
@@ -16,6 +19,7 @@ LIBRARY = ctypes.CDLL("librdkafka.so.1")
 PRODUCER = 0
 COPY_PAYLOAD = 2
 BROKER_ID = 1
+FETCH = 1
 LIST_OFFSETS = 2
 METADATA = 3
 DESCRIBE_CONFIGS = 32
@@ -115,6 +119,10 @@ class Proxy(socketserver.ThreadingTCPServer):
         self.shutdown()
         self.server_close()
 
+    def answer(self, api, request):
+        """Returns a response, or None to ask the broker."""
+        return None
+
     def change_request(self, api, request):
         return request
 
@@ -134,6 +142,9 @@ class Proxy(socketserver.ThreadingTCPServer):
         ):
             while request := read_frame(requests):
                 api = int.from_bytes(request[:2], "big")
+                if response := self.answer(api, request):
+                    client.sendall(framed(response))
+                    continue
                 broker.sendall(framed(self.change_request(api, request)))
                 if not (response := read_frame(responses)):
                     return
@@ -151,7 +162,60 @@ class OmittingProxy(Proxy):
         super().__init__(broker)
 
     def change_request(self, api, request):
-        if api != LIST_OFFSETS or (time := self.omitted) is None:
+        if api != LIST_OFFSETS or (omitted := self.omitted) is None:
             return request
-        both = struct.pack(">iiqiq", 2, 0, time, 1, time)
-        return request.replace(both, struct.pack(">iiq", 1, 0, time))
+        both = struct.pack(">iiqiq", 2, 0, omitted, 1, omitted)
+        return request.replace(both, struct.pack(">iiq", 1, 0, omitted))
+
+
+class FillingProxy(Proxy):
+    """Stands for a broker with one topic, whose partitions are the kafka_log.Log objects in `logs`.
+    Like Kafka, it fills each response with batches and lists aborted transactions. The mock sends one
+    batch of each partition."""
+
+    def __init__(self, broker, topic, logs):
+        broker.create_topic(topic, len(logs))
+        assert call("mock_set_apiversion", broker.mock, FETCH, 0, 4) == 0
+        self.logs = logs
+        super().__init__(broker)
+
+    def answer(self, api, request):
+        if api not in (FETCH, LIST_OFFSETS):
+            return None
+        stream = io.BytesIO(request)
+
+        def read(layout):
+            return struct.unpack(f">{layout}", stream.read(struct.calcsize(f">{layout}")))
+
+        _, _, correlation, client_len = read("hhih")
+        stream.read(client_len)
+        limits = read("iiiib" if api == FETCH else "ib")
+        _, topic_len = read("ih")
+        topic, count = read(f"{topic_len}si")
+        asked = [read("iqi" if api == FETCH else "iq") for _ in range(count)]
+        parts = self.fetch(asked, limits[3]) if api == FETCH else self.list_offsets(asked)
+        head = struct.pack(f">iiih{topic_len}si", correlation, 0, 1, topic_len, topic, count)
+        return head + b"".join(parts)
+
+    def list_offsets(self, asked):
+        for partition, time_ms in asked:
+            offset = {LATEST: self.logs[partition].end, EARLIEST: 0}.get(time_ms, -1)
+            yield struct.pack(">ihqq", partition, 0, -1, offset)
+
+    def fetch(self, asked, max_bytes):
+        """The first batch is sent whole, whatever its size. The last one may be cut."""
+        total = 0
+        for partition, offset, partition_max_bytes in asked:
+            log = self.logs[partition]
+            room = max(min(partition_max_bytes, max_bytes - total), 0)
+            data = bytearray()
+            for batch in log.batches[bisect.bisect(log.ends, offset) :]:
+                if total == 0 and not data:
+                    room = max(room, len(batch))
+                data += batch[: room - len(data)]
+            total += len(data)
+            aborted = [struct.pack(">qq", *txn) for *txn, last in log.aborted if last >= offset]
+            head = struct.pack(">ihqqi", partition, 0, log.end, log.end, len(aborted))
+            yield head + b"".join(aborted) + framed(data)
+        if total == 0:
+            time.sleep(0.05)  # as a broker waits for messages

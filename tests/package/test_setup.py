@@ -6,6 +6,7 @@ import io
 import os
 import platform
 import re
+import runpy
 import shutil
 import signal
 import subprocess
@@ -452,6 +453,10 @@ def test_patch_is_applied_or_fails_the_build(system, url):
     patch.write_text(f"{header}-{LIBRARY['src/yyjson.c'].decode()}+int patched_variable = 1;\n")
     system.run("build-libraries")
     assert b"patched_variable" in system.library.read_bytes()
+    assert system.run("build-libraries") == ""
+    patch.write_text(patch.read_text().replace("patched_variable", "changed_variable"))
+    system.run("build-libraries")
+    assert b"changed_variable" in system.library.read_bytes()
 
 
 def test_second_layout_of_a_release(system, url):
@@ -559,6 +564,20 @@ def test_versions_that_the_real_pins_accept(system, name, fitting, unfit):
     for version in unfit:
         system.module(name, version)
         assert f"could not get the source of {name}" in system.run("build-libraries", status=1)
+
+
+def test_bill_of_materials_names_the_upstream_of_each_pin():
+    dist = runpy.run_path(str(tide.SOURCE / "packaging/dist.py"))
+    pins = re.findall(
+        r"(?m)^(\w\S*) +version +(.*)", (tide.SOURCE / "scripts/pins.txt").read_text()
+    )
+    bundle = dist["Bundle"](None)
+    bill = {name: bundle.add_pinned(name, version) for name, version in pins if name != "pyarrow"}
+    for fields in bill.values():
+        assert re.fullmatch(rf"pkg:(github|npm)/.*@.*{fields['version']}", fields["purl"])
+    assert bill["rdkafka"]["purl"].startswith("pkg:github/confluentinc/librdkafka@v")
+    assert [name for name, fields in bill.items() if "pedigree" in fields] == ["rdkafka"]
+    assert "    scripts/patches/rdkafka/2-null-names.patch" in bundle.pinned_sources
 
 
 @pytest.mark.slow

@@ -56,9 +56,8 @@ struct batch {
     uint32_t reached_end;
     uint64_t began_ms;
     uint64_t load_started_ms;
-    struct memory_budget *memory;
-    size_t charged;      /* for fetching ahead */
-    uint64_t backlog_ms; /* when it last had a backlog */
+    struct kafka_memory *memory; /* the client's */
+    uint64_t backlog_ms;         /* when it last had a backlog */
     uint64_t messages;
     int64_t step;                   /* how many offsets a probe's search steps back at most */
     bool is_extended;               /* it continues past its interval while messages arrive */
@@ -108,8 +107,7 @@ static int fail_unreachable(const struct batch *b, struct tg_errmsg *msg)
 
 static bool charge(struct batch *b, size_t bytes)
 {
-    return memory_budget_resize(b->memory, fair_share_user(b->task->order.owner), &b->charged,
-                                bytes);
+    return kafka_memory_reserve(b->memory, fair_share_user(b->task->order.owner), bytes);
 }
 
 /* Returns early if the task is stopped. */
@@ -128,11 +126,11 @@ static size_t prefetch_bytes(const struct msg_task *order)
 }
 
 /* Fails if the task would wait for its memory forever. */
-static int check_memory(const struct task *task, const struct memory_budget *prefetch,
+static int check_memory(const struct task *task, const struct kafka_memory *memory,
                         struct tg_errmsg *msg)
 {
     const size_t bytes = prefetch_bytes(&task->order);
-    const uint64_t limit = memory_budget_limit_leaving(prefetch, 1);
+    const uint64_t limit = kafka_memory_limit(memory);
 
     if (bytes <= limit)
         return 0;
@@ -143,6 +141,22 @@ static int check_memory(const struct task *task, const struct memory_budget *pre
             "then resume",
             task->order.cursor_count, bytes >> 20, limit >> 20, 5 * (bytes >> 20));
     return kafka_task_error(task, TG_TOO_LARGE, msg);
+}
+
+/* Explains kafka_fetch_next()'s report of a producer's batch that cannot fit. */
+static int fail_too_large(const struct batch *b, const rd_kafka_message_t *report,
+                          struct tg_errmsg *msg)
+{
+    const uint64_t limit = MIN(kafka_memory_limit(b->memory), KAFKA_GRANT_BYTES_MAX);
+    const bool can_fit = b->merge != NULL || limit < KAFKA_GRANT_BYTES_MAX;
+
+    return tg_fail(msg, TG_TOO_LARGE,
+                   "the producer's batch that ends at offset %" PRId64
+                   " of partition %d cannot be unpacked within %" PRIu64
+                   " MiB%s; %sto skip it, " REPOSITION,
+                   report->offset, report->partition, limit >> 20,
+                   b->merge != NULL ? " beside one of each other partition" : "",
+                   can_fit ? "raise memory_bytes of the participants and resume, or " : "");
 }
 
 /* ---- detecting a replaced log ---- */
@@ -182,7 +196,9 @@ static int fetch_each(struct batch *b, offset_choice *choose, message_check *che
     }
     uint64_t deadline = now_ms() + RESPONSE_MS;
     while (err == 0 && b->fetch.active_count > 0 && (err = next_message(b, &message, msg)) == 0) {
-        if (message != NULL) {
+        if (message != NULL && message->err == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE) {
+            err = fail_too_large(b, message, msg);
+        } else if (message != NULL) {
             err = check(&b->partitions[message->partition], message, msg);
             kafka_fetch_remove(&b->fetch, message->partition);
             deadline = now_ms() + RESPONSE_MS;
@@ -351,15 +367,14 @@ static bool is_searching(const struct batch *b)
     return false;
 }
 
-void kafka_batch_find_fingerprints(struct kafka_client *client, struct memory_budget *prefetch,
-                                   struct task *task)
+void kafka_batch_find_fingerprints(struct kafka_client *client, struct task *task)
 {
     struct batch *b = tg_must_calloc(1, sizeof *b);
     struct tg_errmsg msg = {0};
     int err = 0;
 
     b->task = task;
-    b->memory = prefetch;
+    b->memory = &client->memory;
     for (int32_t id = 0; id < (int32_t)task->reply.batch.range_count; id++) {
         struct job_range *range = &task->reply.batch.ranges[id];
 
@@ -557,6 +572,11 @@ static int take(struct batch *b, const rd_kafka_message_t *message, struct tg_er
                        " of partition %d is out of range: its messages have expired, "
                        "or the topic was recreated; " REPOSITION,
                        p->range->to, message->partition);
+    if (message->err == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE) {
+        /* The earlier messages commit first, so that a user who skips the batch loses no others. */
+        b->is_full = true;
+        return p->range->to > p->range->from ? 0 : fail_too_large(b, message, msg);
+    }
     if (message->offset < p->range->to || message->offset == INT64_MAX)
         return tg_fail(msg, TG_IO, "partition %d returned offset %" PRId64 " instead of %" PRId64,
                        message->partition, message->offset, p->range->to);
@@ -706,8 +726,8 @@ static int add_partitions(struct batch *b, struct tg_errmsg *msg)
 }
 
 /* Ends before task->fatal_frame, and then returns TG_DATA_QUALITY without a message if the batch is empty. */
-static int load_batch(struct kafka_client *client, struct memory_budget *prefetch,
-                      struct task *task, bool is_extended, struct tg_errmsg *msg)
+static int load_batch(struct kafka_client *client, struct task *task, bool is_extended,
+                      struct tg_errmsg *msg)
 {
     struct batch *b = tg_must_calloc(1, sizeof *b);
 
@@ -721,7 +741,7 @@ static int load_batch(struct kafka_client *client, struct memory_budget *prefetc
     record_close(message_summary_record, &task->reply.batch.summary);
     b->task = task;
     b->source = (struct load_source){.read = read_frames, .accept = extend_interval, .ctx = b};
-    b->memory = prefetch;
+    b->memory = &client->memory;
     if (client->registry != NULL)
         schema_registry_begin(client->registry, &task->stop);
     wait_for_memory(b, prefetch_bytes(&task->order));
@@ -746,21 +766,20 @@ static int load_batch(struct kafka_client *client, struct memory_budget *prefetc
 
 /* A job pauses exactly at an event that it cannot apply, so that a user who skips the event or renames a column
  * affects no earlier one. Each attempt is shorter than the last; the next task then fails at its first message. */
-static int load_until_fatal(struct kafka_client *client, struct memory_budget *prefetch,
-                            struct task *task, bool is_extended, struct tg_errmsg *msg)
+static int load_until_fatal(struct kafka_client *client, struct task *task, bool is_extended,
+                            struct tg_errmsg *msg)
 {
     int err;
 
     do
-        err = load_batch(client, prefetch, task, is_extended, msg);
+        err = load_batch(client, task, is_extended, msg);
     while (err == TG_DATA_QUALITY && task->fatal_frame.bytes != 0);
     return err;
 }
 
 /* After a crash, Debezium repeats updates of rows that are deleted by now, and then their deletes. So before
  * a job pauses for a missing row, it tries a batch that is long enough for both. */
-int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch, struct task *task,
-                     struct tg_errmsg *msg)
+int kafka_batch_load(struct kafka_client *client, struct task *task, struct tg_errmsg *msg)
 {
     const struct properties *headers = &task->order.target.headers;
     int err = load_options_set_metadata(&task->options, properties_get(headers, "metadata"),
@@ -768,12 +787,11 @@ int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch
 
     task->options.fills_sequence = task->order.fills_sequence;
     if (err == 0)
-        err = check_memory(task, prefetch, msg);
+        err = check_memory(task, &client->memory, msg);
     if (err == 0 && task->order.has_earlier_rows)
         err = kafka_task_error(task, kafka_probe_check_floors(client, task, msg), msg);
     if (err == 0)
-        err = load_until_fatal(client, prefetch, task, false, msg);
-    return err == TG_DATA_QUALITY && task->lacks_row
-               ? load_until_fatal(client, prefetch, task, true, msg)
-               : err;
+        err = load_until_fatal(client, task, false, msg);
+    return err == TG_DATA_QUALITY && task->lacks_row ? load_until_fatal(client, task, true, msg)
+                                                     : err;
 }

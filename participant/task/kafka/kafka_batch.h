@@ -6,17 +6,12 @@
 #include "participant/task/kafka/kafka_client.h"
 #include "participant/task/task.h"
 
-/* An estimate of the most that librdkafka fetches ahead, with the limits in kafka_client.c. */
-enum { KAFKA_PREFETCH_BYTES = 16 * 1024 * 1024 };
-
-/* Implements task_source.load. Waits until its memory fits `prefetch`. */
-int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch, struct task *task,
-                     struct tg_errmsg *msg);
+/* Implements task_source.load. Waits until its memory fits the client's budget. */
+int kafka_batch_load(struct kafka_client *client, struct task *task, struct tg_errmsg *msg);
 /* After a probe, sets the fingerprints of each range whose cursor lacks them. If there is such a range,
- * waits until its memory fits `prefetch`. Ignores errors, because a new offset is how a user skips
+ * waits until its memory fits the client's budget. Ignores errors, because a new offset is how a user skips
  * messages that cannot be read; the next probe tries again. */
-void kafka_batch_find_fingerprints(struct kafka_client *client, struct memory_budget *prefetch,
-                                   struct task *task);
+void kafka_batch_find_fingerprints(struct kafka_client *client, struct task *task);
 /* Prefixes `msg` with the task's topic and returns err. */
 int kafka_task_error(const struct task *task, int err, struct tg_errmsg *msg);
 

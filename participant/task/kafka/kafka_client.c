@@ -40,8 +40,7 @@ static const char *const DEFAULTS[][2] = {
     {"enable.metrics.push", "false"},
     {"check.crcs", "true"},
     {"ssl.endpoint.identification.algorithm", "https"},
-    /* Memory: the queues of limit_queues(), plus one response from each broker. Brokers exceed
-     * fetch.max.bytes for a single larger batch. */
+    /* These count compressed bytes. Brokers exceed fetch.max.bytes for a single larger batch. */
     {"fetch.max.bytes", "1048576"},
     {"receive.message.max.bytes", "67108864"},
     {"fetch.wait.max.ms", "100"},     /* an idle fetch delays the next request to its broker */
@@ -178,6 +177,23 @@ static int resolve(const char *name, const char *service, const struct addrinfo 
     return EAI_FAIL;
 }
 
+#ifdef RD_KAFKA_HAS_MEMORY_CB
+/* Runs on any thread, with locks of librdkafka held. */
+static rd_kafka_resp_err_t grant_memory(size_t old_bytes, size_t new_bytes, void *data)
+{
+    struct kafka_client *client = data;
+
+    switch (kafka_memory_grant(&client->memory, old_bytes, new_bytes)) {
+    case 0:
+        return RD_KAFKA_RESP_ERR_NO_ERROR;
+    case TG_TOO_LARGE:
+        return RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE;
+    default:
+        return RD_KAFKA_RESP_ERR__CRIT_SYS_RESOURCE;
+    }
+}
+#endif
+
 static int set(rd_kafka_conf_t *conf, const char *name, const char *value, struct tg_errmsg *msg)
 {
     char reason[TG_ERRMSG_MAX]; /* not reported, since it may quote a secret */
@@ -189,7 +205,8 @@ static int set(rd_kafka_conf_t *conf, const char *name, const char *value, struc
 }
 
 /* Divides the memory for fetching ahead among the queues of the fetches. A queued message takes about 300
- * bytes besides its text. A queue can exceed its limit by what one response has for its partitions. */
+ * bytes besides its text. A queue can exceed its limit by what librdkafka unpacks of one response from each
+ * broker: 4 MiB and one more batch. */
 static int limit_queues(rd_kafka_conf_t *conf, uint32_t fetches, struct tg_errmsg *msg)
 {
     static const struct {
@@ -236,16 +253,21 @@ static int configure(struct kafka_client *client, rd_kafka_conf_t *conf, struct 
     rd_kafka_conf_set_error_cb(conf, on_error);
     rd_kafka_conf_set_log_cb(conf, on_log);
     rd_kafka_conf_set_resolve_cb(conf, resolve);
+#ifdef RD_KAFKA_HAS_MEMORY_CB
+    rd_kafka_conf_set_memory_cb(conf, grant_memory);
+#endif
     return err;
 }
 
 int kafka_client_open(struct kafka_client *client, const struct properties *source,
-                      const struct object_options *access, uint32_t fetches, struct tg_errmsg *msg)
+                      const struct object_options *access, uint32_t fetches,
+                      struct memory_budget *prefetch, struct tg_errmsg *msg)
 {
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
 
     *client = (struct kafka_client){
         .idle_until_ms = UINT64_MAX, .access = *access, .lock = PTHREAD_MUTEX_INITIALIZER};
+    kafka_memory_open(&client->memory, prefetch);
     record_copy(properties_record, source, &client->source);
     client->login = kafka_settings_login(&client->source);
     int err = configure(client, conf, msg);
@@ -322,6 +344,7 @@ void kafka_client_close(struct kafka_client *client)
         rd_kafka_topic_destroy(client->topic);
     if (client->handle != NULL)
         rd_kafka_destroy(client->handle);
+    kafka_memory_close(&client->memory);
     schema_registry_close(client->registry);
     record_close(properties_record, &client->source);
     pthread_mutex_destroy(&client->lock);

@@ -10,11 +10,13 @@
 #include "common/catalog/properties.h"
 #include "common/s3/object_options.h"
 #include "common/source/kafka_settings.h"
+#include "participant/task/kafka/kafka_memory.h"
 #include "participant/task/kafka/schema_registry.h"
 
 struct kafka_client {
     rd_kafka_t *handle;
     rd_kafka_topic_t *topic;
+    struct kafka_memory memory;
     struct schema_registry *registry; /* NULL unless it has loaded Avro; owned */
     /* Monotonic. Close an unused client by then, or it would log in with an expired token. */
     uint64_t idle_until_ms;
@@ -34,9 +36,10 @@ struct kafka_client {
 /* Does not wait for a connection. Copies `source`, and borrows the hosts and keys of `access`. The
  * client must not move, and must be closed also after a failure. `fetches` is the number of
  * kafka_fetch objects that will be open at a time, which divide the memory for fetching ahead.
- * Returns 0, TG_INVALID or TG_NOMEM. */
+ * That memory is charged to `prefetch`. Returns 0, TG_INVALID or TG_NOMEM. */
 int kafka_client_open(struct kafka_client *client, const struct properties *source,
-                      const struct object_options *access, uint32_t fetches, struct tg_errmsg *msg);
+                      const struct object_options *access, uint32_t fetches,
+                      struct memory_budget *prefetch, struct tg_errmsg *msg);
 /* Each task must call this first. If the job logs in with tokens, it gives the client a valid one.
  * This call and kafka_client_poll() may then wait for a token server or for temporary keys, until
  * `stop` is set. Errors are those of kafka_token_get(). */

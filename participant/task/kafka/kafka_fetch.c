@@ -81,6 +81,7 @@ static int refill(struct kafka_fetch *fetch, struct tg_errmsg *msg)
     int err = kafka_client_poll(fetch->client, &fetch->outage);
     if (err != 0 && err != TG_UNREACHABLE)
         return tg_fail_with(msg, err, &fetch->outage);
+    (void)kafka_memory_check(&fetch->client->memory, &fetch->outage); /* librdkafka retries */
     /* Waiting for a full array would let it hold more bytes than the queue may. */
     fetch->count =
         rd_kafka_consume_batch_queue(fetch->queue, 0, fetch->messages, KAFKA_FETCH_MESSAGES);
@@ -98,6 +99,14 @@ bool kafka_fetch_has_backlog(const struct kafka_fetch *fetch)
     return fetch->count == KAFKA_FETCH_MESSAGES || bytes > BACKLOG_BYTES;
 }
 
+/* Whether `error` describes the partition at its offset, so that the caller must decide what follows. */
+static bool is_report(rd_kafka_resp_err_t error)
+{
+    return error == RD_KAFKA_RESP_ERR__PARTITION_EOF ||
+           error == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET ||
+           error == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE;
+}
+
 int kafka_fetch_next(struct kafka_fetch *fetch, const rd_kafka_message_t **message,
                      struct tg_errmsg *msg)
 {
@@ -108,8 +117,7 @@ int kafka_fetch_next(struct kafka_fetch *fetch, const rd_kafka_message_t **messa
     if (next->partition >= 0 && !is_active(fetch, next->partition))
         return 0; /* fetched before its partition was removed, so even an error is ignored */
     /* librdkafka continues after a corrupt batch, so ignoring an error would skip messages. */
-    if (next->err != 0 && next->err != RD_KAFKA_RESP_ERR__PARTITION_EOF &&
-        next->err != RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET)
+    if (next->err != 0 && !is_report(next->err))
         return tg_fail(msg, kafka_error_code(next->err), "partition %d: %s", next->partition,
                        rd_kafka_message_errstr(next));
     if (is_active(fetch, next->partition))

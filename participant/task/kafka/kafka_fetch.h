@@ -15,7 +15,7 @@ enum {
 struct kafka_fetch {
     struct kafka_client *client;
     unsigned active_count;   /* partitions */
-    struct tg_errmsg outage; /* the last connection error; empty if none */
+    struct tg_errmsg outage; /* the last connection error or lack of memory; empty if none */
 
     /* Private. */
     rd_kafka_queue_t *queue;
@@ -38,7 +38,8 @@ void kafka_fetch_remove(struct kafka_fetch *fetch, int32_t partition);
 bool kafka_fetch_has_backlog(const struct kafka_fetch *fetch);
 
 /* Gets the next message of an active partition, valid until the next call. Its `err` is 0,
- * RD_KAFKA_RESP_ERR__PARTITION_EOF, or RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET for an offset out of range.
+ * RD_KAFKA_RESP_ERR__PARTITION_EOF, RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET for an offset out of range, or
+ * RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE with the last offset of a producer's batch that cannot fit.
  * Gets NULL at least every 100 ms or KAFKA_FETCH_MESSAGES, so that the caller can check the time. */
 int kafka_fetch_next(struct kafka_fetch *fetch, const rd_kafka_message_t **message,
                      struct tg_errmsg *msg);

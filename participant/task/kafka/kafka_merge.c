@@ -56,6 +56,7 @@ struct kafka_merge *kafka_merge_open(struct kafka_client *client, const struct t
     merge->client = client;
     merge->task = task;
     merge->inputs = tg_must_calloc(task->reply.batch.range_count, sizeof *merge->inputs);
+    kafka_memory_set_merging(&client->memory, true);
     return merge;
 }
 
@@ -70,6 +71,7 @@ void kafka_merge_close(struct kafka_merge *merge)
     if (merge == NULL)
         return;
     end_pass(merge);
+    kafka_memory_set_merging(&merge->client->memory, false);
     free(merge->inputs);
     free(merge);
 }

@@ -109,7 +109,7 @@ static int acquire(struct kafka_source *source, struct task *task, struct cached
     (*cached)->opened_ms = clock_monotonic_ms(clock_system());
     (*cached)->closing = (struct thread_pool_item){.run = close_client, .data = *cached};
     const int err = kafka_client_open(&(*cached)->client, &task->order.source, source->access,
-                                      count_fetches(&task->order), msg);
+                                      count_fetches(&task->order), &source->prefetch, msg);
     return err != 0 ? err : kafka_client_begin_task(&(*cached)->client, &task->stop, msg);
 }
 
@@ -141,8 +141,7 @@ static int probe(void *source, struct task *task, struct tg_errmsg *msg)
     if (err == 0)
         err = kafka_probe(&cached->client, task, msg);
     if (err == 0 && task->order.takes_fingerprints)
-        kafka_batch_find_fingerprints(&cached->client, &((struct kafka_source *)source)->prefetch,
-                                      task);
+        kafka_batch_find_fingerprints(&cached->client, task);
     return release(source, cached, kafka_task_error(task, err, msg));
 }
 
@@ -169,8 +168,7 @@ static int load(void *source, struct task *task, struct tg_errmsg *msg)
     if (err == 0 && job_target_is_avro(&task->order.target))
         attach_registry(source, &cached->client, task);
     if (err == 0)
-        err = kafka_batch_load(&cached->client, &((struct kafka_source *)source)->prefetch, task,
-                               msg);
+        err = kafka_batch_load(&cached->client, task, msg);
     return release(source, cached, err);
 }
 
