@@ -247,6 +247,13 @@ groups:
           summary: The node crashed in the last six hours, or keeps restarting.
           runbook: docs/operate/monitoring.md#tidegatenodecrashed
 
+      - alert: TidegateWorkQuarantined
+        expr: tidegate_quarantined_work > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Work that kept killing nodes does not run.
+          runbook: docs/operate/monitoring.md#tidegateworkquarantined
+
       - alert: TidegateWorkStalled
         expr: tidegate_stalled_work > 0
         labels: {severity: warning}

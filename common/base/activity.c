@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps the stack of activities of each thread, and the table of those that are watched. */
+/* Keeps the stack of activities of each thread, and the table of those that are running. */
 #include "common/base/activity.h"
 
 #include <inttypes.h>
@@ -18,17 +18,16 @@ static const char *const kind_names[ACTIVITY_KINDS] = {
     [ACTIVITY_INDEX] = "indexing",
     [ACTIVITY_SCRUB] = "scrub",
     [ACTIVITY_CLONE] = "clone",
-    [ACTIVITY_CLONE_SOURCE] = "serving a clone",
     [ACTIVITY_GC] = "garbage collection",
     [ACTIVITY_ROUTINE_LOAD] = "Routine Load",
     [ACTIVITY_BROKER_LOAD] = "Broker Load",
     [ACTIVITY_EXPORT] = "export",
     [ACTIVITY_LOAD] = "load",
     [ACTIVITY_READ] = "read",
-    [ACTIVITY_TABLET_READ] = "remote read",
     [ACTIVITY_STATEMENT] = "statement",
     [ACTIVITY_OPERATION] = "operation",
     [ACTIVITY_DAEMON] = "daemon",
+    [ACTIVITY_COMMAND] = "command",
     [ACTIVITY_RPC] = "RPC",
     [ACTIVITY_APPLY] = "applying log index",
     [ACTIVITY_HEARTBEAT] = "heartbeat",
@@ -61,6 +60,26 @@ struct activity activity_of_node(enum activity_kind kind, const char *object)
     return activity_of_user(kind, NULL, NULL, object);
 }
 
+struct activity activity_with_action(struct activity activity, const char *action)
+{
+    memset(activity.action, 0, sizeof activity.action);
+    copy_name(activity.action, sizeof activity.action, action);
+    return activity;
+}
+
+bool activity_is_valid(const struct activity *activity)
+{
+    return memchr(activity->user, '\0', sizeof activity->user) != NULL &&
+           memchr(activity->db, '\0', sizeof activity->db) != NULL &&
+           memchr(activity->object, '\0', sizeof activity->object) != NULL &&
+           memchr(activity->action, '\0', sizeof activity->action) != NULL;
+}
+
+bool activity_is_of_tablet(const struct activity *activity)
+{
+    return activity->kind >= ACTIVITY_FLUSH && activity->kind <= ACTIVITY_GC;
+}
+
 bool activity_is_job(const struct activity *activity)
 {
     return activity->kind >= ACTIVITY_ROUTINE_LOAD && activity->kind <= ACTIVITY_EXPORT;
@@ -71,11 +90,21 @@ bool activity_is_request(const struct activity *activity)
     return activity->kind >= ACTIVITY_LOAD && activity->kind <= ACTIVITY_OPERATION;
 }
 
-bool activity_equal(const struct activity *a, const struct activity *b)
+bool activity_can_be_quarantined(const struct activity *activity)
 {
-    return a->kind == b->kind && a->tablet == b->tablet && a->job == b->job &&
-           a->log_index == b->log_index && strcmp(a->user, b->user) == 0 &&
-           strcmp(a->db, b->db) == 0 && strcmp(a->object, b->object) == 0;
+    if (activity->kind == ACTIVITY_STATEMENT || activity->kind == ACTIVITY_OPERATION)
+        return activity->action[0] != '\0';
+    return activity->kind >= ACTIVITY_FLUSH && activity->kind <= ACTIVITY_COMMAND;
+}
+
+bool activity_is_same_work(const struct activity *a, const struct activity *b)
+{
+    if (a->kind != b->kind || a->table != b->table || a->job != b->job ||
+        a->log_index != b->log_index)
+        return false;
+    return activity_is_of_tablet(a) || activity_is_job(a) ||
+           (strcmp(a->user, b->user) == 0 && strcmp(a->db, b->db) == 0 &&
+            strcmp(a->object, b->object) == 0 && strcmp(a->action, b->action) == 0);
 }
 
 __attribute__((format(printf, 2, 3))) static void append(char text[ACTIVITY_TEXT_BYTES],
@@ -94,11 +123,14 @@ void activity_describe(const struct activity *activity, char text[ACTIVITY_TEXT_
     const bool is_request = activity_is_request(activity);
 
     text[0] = '\0';
-    append(text, "%s",
-           kind_names[activity->kind < ACTIVITY_KINDS ? activity->kind : ACTIVITY_NONE]);
+    if (is_request && activity->action[0] != '\0')
+        append(text, "%s", activity->action);
+    else
+        append(text, "%s",
+               kind_names[activity->kind < ACTIVITY_KINDS ? activity->kind : ACTIVITY_NONE]);
     if (activity->object[0] != '\0')
-        append(text, " %s%s%s%s", is_request ? "on " : "", activity->db,
-               activity->db[0] != '\0' ? "." : "", activity->object);
+        append(text, " %s%s%s%s", is_request || activity_is_of_tablet(activity) ? "on " : "",
+               activity->db, activity->db[0] != '\0' ? "." : "", activity->object);
     if (activity->tablet != 0)
         append(text, " of tablet %" PRIu64, activity->tablet);
     if (activity->log_index != 0)
@@ -111,9 +143,9 @@ void activity_describe(const struct activity *activity, char text[ACTIVITY_TEXT_
             *c = '?';
 }
 
-/* ---- progress ---- */
+/* ---- the running activities ---- */
 
-/* An activity that finds no free watch is not watched. */
+/* Each has a watch. One that finds no free watch is not listed. */
 enum { WATCHES_MAX = 512 };
 
 struct watch {
@@ -124,6 +156,21 @@ struct watch {
 
 static pthread_mutex_t watches_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct watch watches[WATCHES_MAX];
+static struct activity_suspect suspects[ACTIVITY_SUSPECTS_MAX];
+static uint32_t suspect_count;
+
+/* Returns the position of the work in the list, or `count`. Actions count apart, because the probes of a
+ * job, for example, finish even if no batch ever does. */
+static uint32_t find_work(const struct activity_suspect *list, uint32_t count,
+                          const struct activity *work)
+{
+    uint32_t i = 0;
+
+    while (i < count && !(activity_is_same_work(&list[i].work, work) &&
+                          strcmp(list[i].work.action, work->action) == 0))
+        i++;
+    return i;
+}
 
 /* Returns the position of the watch, counted from 1, or 0 if none is free. */
 static uint32_t open_watch(const struct activity *activity)
@@ -143,11 +190,59 @@ static uint32_t open_watch(const struct activity *activity)
     return position;
 }
 
-static void close_watch(uint32_t position)
+static void close_watch(uint32_t position, bool has_finished)
+{
+    struct activity *activity = &watches[position - 1].activity;
+
+    pthread_mutex_lock(&watches_lock);
+    const uint32_t suspect = find_work(suspects, suspect_count, activity);
+    if (has_finished && suspect < suspect_count)
+        suspects[suspect] = suspects[--suspect_count];
+    activity->kind = ACTIVITY_NONE;
+    pthread_mutex_unlock(&watches_lock);
+}
+
+void activity_set_suspects(const struct activity_suspect *list, uint32_t count)
+{
+    TG_CHECK(count <= ACTIVITY_SUSPECTS_MAX);
+    pthread_mutex_lock(&watches_lock);
+    for (suspect_count = 0; suspect_count < count; suspect_count++)
+        suspects[suspect_count] = list[suspect_count];
+    pthread_mutex_unlock(&watches_lock);
+}
+
+uint32_t activity_list_suspects(struct activity_suspect list[ACTIVITY_SUSPECTS_MAX])
 {
     pthread_mutex_lock(&watches_lock);
-    watches[position - 1].activity.kind = ACTIVITY_NONE;
+    const uint32_t count = suspect_count;
+    memcpy(list, suspects, count * sizeof *list);
     pthread_mutex_unlock(&watches_lock);
+    return count;
+}
+
+/* Appends the running work that is a suspect, or that which is none. Requires the lock. */
+static uint32_t append_running(struct activity_suspect *running, uint32_t count, bool are_suspects)
+{
+    for (uint32_t i = 0; i < WATCHES_MAX && count < ACTIVITY_SUSPECTS_MAX; i++) {
+        const struct activity *work = &watches[i].activity;
+
+        if (!activity_can_be_quarantined(work) || find_work(running, count, work) < count)
+            continue;
+        const uint32_t suspect = find_work(suspects, suspect_count, work);
+        if ((suspect < suspect_count) != are_suspects)
+            continue;
+        running[count].work = *work;
+        running[count++].deaths = are_suspects ? suspects[suspect].deaths : 0;
+    }
+    return count;
+}
+
+uint32_t activity_list_running(struct activity_suspect running[ACTIVITY_SUSPECTS_MAX])
+{
+    pthread_mutex_lock(&watches_lock);
+    const uint32_t count = append_running(running, append_running(running, 0, true), false);
+    pthread_mutex_unlock(&watches_lock);
+    return count;
 }
 
 void activity_count_second(void)
@@ -160,13 +255,18 @@ void activity_count_second(void)
     pthread_mutex_unlock(&watches_lock);
 }
 
+static bool notes_progress(const struct activity *activity)
+{
+    return activity->kind == ACTIVITY_FLUSH || activity->kind == ACTIVITY_EXPORT;
+}
+
 uint32_t activity_find_stalls(uint32_t threshold_s, struct activity_stall *stalls, uint32_t max)
 {
     uint32_t count = 0;
 
     pthread_mutex_lock(&watches_lock);
     for (const struct watch *watch = watches; watch < watches + WATCHES_MAX && count < max; watch++)
-        if (watch->activity.kind != ACTIVITY_NONE && watch->stalled_s >= threshold_s)
+        if (notes_progress(&watch->activity) && watch->stalled_s >= threshold_s)
             stalls[count++] = (struct activity_stall){watch->activity, watch->stalled_s};
     pthread_mutex_unlock(&watches_lock);
     return count;
@@ -182,13 +282,12 @@ static struct activity_scope *get_innermost(void)
     return atomic_load_explicit(&innermost, memory_order_acquire);
 }
 
-void activity_enter(struct activity_scope *scope)
+void activity_enter(struct activity_scope *scope, bool is_whole)
 {
     struct activity *activity = &scope->activity;
-    const bool is_watched = activity->kind == ACTIVITY_FLUSH || activity->kind == ACTIVITY_EXPORT;
 
-    scope->owns_watch = false;
-    if (is_watched && activity->watch == 0) {
+    scope->owns_watch = scope->was_refused = false;
+    if (is_whole && activity->kind != ACTIVITY_NONE && activity->watch == 0) {
         activity->watch = open_watch(activity);
         scope->owns_watch = activity->watch != 0;
     }
@@ -201,7 +300,7 @@ void activity_leave(struct activity_scope *scope)
     TG_CHECK(scope == get_innermost());
     atomic_store_explicit(&innermost, scope->outer, memory_order_release);
     if (scope->owns_watch)
-        close_watch(scope->activity.watch);
+        close_watch(scope->activity.watch, !scope->was_refused);
 }
 
 struct activity activity_current(void)
@@ -211,14 +310,29 @@ struct activity activity_current(void)
     return scope != NULL ? scope->activity : (struct activity){0};
 }
 
-void activity_set_table(const char *db, const char *table)
+void activity_replace(struct activity activity)
 {
     struct activity_scope *scope = get_innermost();
 
-    if (scope == NULL || scope->activity.kind != ACTIVITY_STATEMENT ||
-        scope->activity.object[0] != '\0')
+    TG_CHECK(activity.kind != ACTIVITY_NONE); /* that would free its watch */
+    if (scope == NULL)
         return;
-    scope->activity = activity_of_user(ACTIVITY_STATEMENT, scope->activity.user, db, table);
+    activity.watch = scope->activity.watch;
+    scope->activity = activity;
+    if (!scope->owns_watch)
+        return;
+    pthread_mutex_lock(&watches_lock);
+    watches[activity.watch - 1].activity = activity;
+    watches[activity.watch - 1].activity.watch = 0;
+    pthread_mutex_unlock(&watches_lock);
+}
+
+void activity_note_refusal(void)
+{
+    struct activity_scope *scope = get_innermost();
+
+    if (scope != NULL)
+        scope->was_refused = true;
 }
 
 void activity_note_progress(void)

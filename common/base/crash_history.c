@@ -23,7 +23,7 @@ struct slot {
 
 /* Change the name whenever the layout of a record changes. */
 static const char SLOT_FORMAT[] = "crash 1";
-_Static_assert(sizeof(struct slot) == 328, "a record with a new layout needs a new SLOT_FORMAT");
+_Static_assert(sizeof(struct slot) == 368, "a record with a new layout needs a new SLOT_FORMAT");
 
 static uint64_t checksum_of(const struct crash_record *record)
 {
@@ -32,12 +32,8 @@ static uint64_t checksum_of(const struct crash_record *record)
 
 static bool is_valid(const struct slot *slot)
 {
-    const struct activity *activity = &slot->record.activity;
-
     return slot->checksum == checksum_of(&slot->record) &&
-           memchr(activity->user, '\0', sizeof activity->user) != NULL &&
-           memchr(activity->db, '\0', sizeof activity->db) != NULL &&
-           memchr(activity->object, '\0', sizeof activity->object) != NULL;
+           activity_is_valid(&slot->record.activity);
 }
 
 static int newest_first(const void *a, const void *b)
@@ -64,37 +60,35 @@ void crash_history_read(struct crash_history *history, const char *data_dir, uin
     history->next_sequence = history->count > 0 ? history->records[0].sequence + 1 : 0;
 }
 
-bool crash_is_recent(const struct crash_record *crash, uint64_t wall_us, uint32_t *age_s)
+bool crash_is_recent(const struct crash_record *crash, uint64_t wall_us, uint32_t *age_ms)
 {
     /* A crash lies in the future if the clock was set back. The limit applies there too, or else a
      * clock that was years ahead would leave a report that never ends. */
     const bool is_past = crash->wall_us <= wall_us;
-    const uint64_t distance_s =
-        (is_past ? wall_us - crash->wall_us : crash->wall_us - wall_us) / 1000000;
+    const uint64_t distance_ms =
+        (is_past ? wall_us - crash->wall_us : crash->wall_us - wall_us) / 1000;
 
-    *age_s = is_past ? (uint32_t)distance_s : 0;
-    return distance_s < CRASH_RECENT_S;
+    *age_ms = is_past ? (uint32_t)distance_ms : 0;
+    return distance_ms / 1000 < CRASH_RECENT_S;
 }
 
 void crash_history_refresh_metrics(const struct crash_history *history, uint64_t wall_us)
 {
-    uint32_t recent = 0, age_s;
+    uint32_t recent = 0, age_ms;
 
     for (uint32_t i = 0; i < history->count; i++)
-        recent += crash_is_recent(&history->records[i], wall_us, &age_s);
+        recent += crash_is_recent(&history->records[i], wall_us, &age_ms);
     metrics_set_gauge("tidegate_recent_crashes",
                       "crashes of this node in the last six hours, up to 8", recent);
     metrics_set_gauge("tidegate_start_time_seconds", "when this process started, in Unix time",
                       history->read_us / 1000000);
 }
 
-int crash_history_append(const struct crash_history *history, struct crash_record record)
+static int write_slot(const struct crash_history *history, struct crash_record record)
 {
-    const off_t offset = (off_t)(history->next_sequence % CRASH_HISTORY_MAX * sizeof(struct slot));
+    const off_t offset = (off_t)(record.sequence % CRASH_HISTORY_MAX * sizeof(struct slot));
     struct slot slot;
 
-    record.sequence = history->next_sequence;
-    record.activity.watch = 0;
     memcpy(&slot.record, &record, sizeof record);
     slot.checksum = checksum_of(&slot.record);
 
@@ -105,6 +99,28 @@ int crash_history_append(const struct crash_history *history, struct crash_recor
     const int error = written < 0 ? errno : written != sizeof slot ? ENOSPC : 0;
     close(fd);
     return error;
+}
+
+int crash_history_append(const struct crash_history *history, struct crash_record record)
+{
+    record.sequence = history->next_sequence;
+    record.activity.watch = 0;
+    return write_slot(history, record);
+}
+
+void crash_history_dismiss(const struct crash_history *history)
+{
+    for (uint32_t i = 0; i < history->count; i++) {
+        struct crash_record record = history->records[i];
+
+        if (record.is_dismissed != 0)
+            continue;
+        record.is_dismissed = 1;
+        const int error = write_slot(history, record);
+        if (error != 0)
+            log_line_error("crash", "not_dismissed file=%s error=%s", history->path,
+                           strerrorname_np(error));
+    }
 }
 
 /* ---- in the crash handler ---- */

@@ -2,7 +2,7 @@
 /* The latest crashes of a node, in the file `crashes` of its data directory. The crash handler adds
  * a record, and the next start reads the file, so that the node can report its crashes.
  *
- * The file is only a report: it may be deleted, and a record that is damaged or has another format
+ * The file may be deleted, and a record that is damaged or has another format
  * is ignored. It is not synced, because the page cache outlives the process. A process that is
  * killed, as by the OOM killer, runs no handler and leaves no record. */
 #ifndef TG_COMMON_BASE_CRASH_HISTORY_H
@@ -23,7 +23,8 @@ struct crash_record {
     uint64_t wall_us;
     uint64_t sequence; /* orders the records even if the clock was set back */
     uint32_t signal;
-    uint32_t was_sent;        /* 1 if another process sent the signal */
+    uint16_t was_sent;        /* 1 if another process sent the signal */
+    uint16_t is_dismissed;    /* 1 if the node has been stopped in good order since */
     struct activity activity; /* of the thread that crashed; zeroed if the signal was sent */
 };
 
@@ -46,7 +47,7 @@ const struct crash_history *crash_history_keep(const char *data_dir, uint64_t wa
 void crash_history_read(struct crash_history *history, const char *data_dir, uint64_t wall_us);
 
 /* Returns whether the crash is younger than CRASH_RECENT_S, and sets its age. */
-bool crash_is_recent(const struct crash_record *crash, uint64_t wall_us, uint32_t *age_s);
+bool crash_is_recent(const struct crash_record *crash, uint64_t wall_us, uint32_t *age_ms);
 
 /* Sets the metrics of recent crashes and of the process's start. */
 void crash_history_refresh_metrics(const struct crash_history *history, uint64_t wall_us);
@@ -54,5 +55,9 @@ void crash_history_refresh_metrics(const struct crash_history *history, uint64_t
 /* Writes the record over the oldest one in the file, and sets its sequence. `history` stays as it
  * was read. A signal handler may call this. Returns 0 or an errno value. */
 int crash_history_append(const struct crash_history *history, struct crash_record record);
+
+/* Marks all records in the file as dismissed, so that they no longer cause a quarantine. Call this when the
+ * node stops in good order, which is how an operator ends one. */
+void crash_history_dismiss(const struct crash_history *history);
 
 #endif

@@ -100,7 +100,8 @@ enum tg_err {
     X(LOAD_FAILED, 41, TXN_STATE, 1105, "HY000")       /* number: offset of the reason */ \
     X(NAME_REUSED, 42, EXPIRED, 1412, "HY000")                                            \
     X(LOAD_DEFERRED, 43, LIMIT, 1105, "HY000")                                            \
-    X(OLD_LABEL, 44, EXISTS, 1105, "HY000")
+    X(OLD_LABEL, 44, EXISTS, 1105, "HY000")                                               \
+    X(QUARANTINED, 45, REFUSED, 1105, "HY000")
 
 #define TG_CAUSE_ENUM(name, value, ...) CAUSE_##name = value,
 enum { TG_CAUSES(TG_CAUSE_ENUM) CAUSE_END };

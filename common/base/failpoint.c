@@ -9,9 +9,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/activity.h"
 #include "common/base/check.h"
 #include "common/base/log.h"
 
@@ -56,6 +58,21 @@ static void *kill_later(void *data)
     return NULL;
 }
 
+/* Whether NAME or NAME@WORK from a line applies to the calling thread. */
+static bool selects(const char *selector, const char *name)
+{
+    const char *at = strchrnul(selector, '@');
+    const size_t len = (size_t)(at - selector);
+
+    if (strncmp(selector, name, len) != 0 || name[len] != '\0')
+        return false;
+    if (*at == '\0')
+        return true;
+    const struct activity activity = activity_current();
+    return activity.table != 0 ? activity.table == strtoull(at + 1, NULL, 10)
+                               : strcmp(activity.object, at + 1) == 0;
+}
+
 /* Counts a hit and returns whether the line's action fires. The caller holds the lock. */
 static bool should_fire(const char *name, const char *line, char action[WORD_BYTES])
 {
@@ -63,7 +80,7 @@ static bool should_fire(const char *name, const char *line, char action[WORD_BYT
     unsigned number = 0;
     int pid = 0;
     if (sscanf(line, "%63s %63s %u %d", named, action, &number, &pid) < 3 ||
-        strcmp(named, name) != 0 || (pid != 0 && pid != getpid()))
+        !selects(named, name) || (pid != 0 && pid != getpid()))
         return false;
     struct armed *found = find_or_add(line, name);
     if (++found->hits != number)
@@ -94,6 +111,7 @@ static bool fire(const char *name, const char *action, const char *line)
     if (strcmp(action, "kill") == 0) {
         kill(getpid(), SIGKILL);
     } else if (strcmp(action, "crash") == 0) {
+        setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
         abort();
     } else if (strncmp(action, "hold:", strlen("hold:")) == 0) {
         while (is_armed(line))

@@ -2,17 +2,18 @@
 /* Named points at which a test can hold, delay, fail or kill a process. Every build has them. A
  * point costs one branch unless TIDEGATE_FAILPOINTS names a file, whose lines have the form
  *
- *     NAME ACTION N [PID]
+ *     NAME[@WORK] ACTION N [PID]
  *
  * The file is read at every hit, so a test can arm a running process by replacing it atomically.
  * A line fires once, at the Nth hit after the process first saw that line. PID restricts the line
- * to one process. The thread prints "failpoint NAME ACTION" to stderr and then acts:
+ * to one process, and WORK to the threads whose activity has that table id, or that name of a table,
+ * job or daemon. The thread prints "failpoint NAME ACTION" to stderr and then acts:
  *
  *     hold:ID   waits until the line is removed, while other threads pass; ID makes the line unique
  *     sleep:MS  waits for MS milliseconds
  *     error     makes FAILPOINT_ERROR return its error
  *     kill      raises SIGKILL
- *     crash     calls abort(), as a failed check does
+ *     crash     calls abort(), as a failed check does, but leaves no core file
  *     later:MS  continues, and raises SIGKILL after MS milliseconds
  *
  * A waiting thread keeps its locks, and a waiting event loop serves no request. Python tests use

@@ -144,8 +144,8 @@ static void run_in_account(const struct thread_pool *pool, const struct thread_p
         .budget = pool->memory, .user = item->user, .guaranteed_bytes = SIZE_MAX};
     struct memory_account *own = item->account == NULL ? memory_account_open(&options) : NULL;
 
-    IN_ACTIVITY(item->activity,
-                memory_account_run(own != NULL ? own : item->account, item->run, item->data));
+    RUN_ACTIVITY(item->activity,
+                 memory_account_run(own != NULL ? own : item->account, item->run, item->data));
     memory_account_close(own);
 }
 
@@ -172,7 +172,7 @@ static void *worker_main(void *data)
     struct thread_pool *pool = own_pool = self->pool;
     struct activity_scope idle = {0}; /* hides the activity of the thread that started this one */
 
-    activity_enter(&idle);
+    activity_enter(&idle, false);
     pthread_mutex_lock(&pool->lock);
     for (;;) {
         struct thread_pool_item **link = next_item(pool);

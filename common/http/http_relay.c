@@ -17,6 +17,7 @@
 
 enum {
     CHECK_INTERVAL_MS = 250,
+    BROKEN_MAX = 2,
     DEAD_CHECKS_MAX = 20 /* a server can appear dead briefly, as after an election */
 };
 
@@ -30,7 +31,8 @@ struct relay {
     struct loop_timer *check;
     unsigned dead_checks; /* consecutive, without any transfer */
     unsigned server;
-    bool retry; /* try the next server at the end of the turn */
+    unsigned broken; /* connections that ended after the request was sent */
+    bool retry;      /* try the next server at the end of the turn */
 
     enum { RELAY_CLOSED, RELAY_CONNECTING, RELAY_CONNECTED } state;
     struct stream *stream; /* from the pool; NULL while closed */
@@ -255,6 +257,9 @@ static void on_end(void *data, int status)
 {
     struct relay *relay = data;
 
+    /* The request may be what kills the servers. */
+    if (relay->state == RELAY_CONNECTED && ++relay->broken == BROKEN_MAX)
+        relay->options.server_count = relay->server + 1;
     fail(relay, stream_strerror(relay->stream, status));
 }
 

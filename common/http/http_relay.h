@@ -19,7 +19,8 @@
 enum { HTTP_RELAY_SERVERS_MAX = 4 };
 
 struct http_relay_options {
-    /* Tried in order until one accepts a connection or, for GET and HEAD, responds. */
+    /* Tried in order until one accepts a connection or, for GET and HEAD, responds. After two have
+     * broken their connections, no other is tried. */
     char servers[HTTP_RELAY_SERVERS_MAX][ADDRESS_BYTES];
     unsigned server_count; /* at least 1 */
     /* Called if none does, so the request has had no effect. It must respond. */

@@ -54,7 +54,8 @@ struct watchdog;
 /* Call when startup has ended. `syncs` is called on the loop. */
 struct watchdog *watchdog_open(struct loop *loop, struct sync_times (*syncs)(void *data),
                                void *data);
-/* Both accept NULL. The first returns a static string, or NULL if the node is not stalled. */
+/* Both accept NULL. The first returns a static string, or NULL if the node is not stalled; any thread
+ * may call it. */
 const char *watchdog_why_unready(const struct watchdog *watchdog);
 void watchdog_close(struct watchdog *watchdog);
 

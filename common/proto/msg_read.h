@@ -11,6 +11,7 @@
 #include "common/catalog/schema.h"
 #include "common/catalog/table_zones.h"
 #include "common/proto/message.h"
+#include "common/proto/msg_activity.h"
 #include "common/proto/msg_publish.h"
 #include "common/types/ids.h"
 #include "common/types/time_zone.h"
@@ -333,7 +334,8 @@ RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
     F(ADDED(BOOL), with_versions) /* add COLUMN_ID_VERSION, as CHANGES does */                               \
     /* Merged as if they were version + 1. */                                                                \
     F(ADDED(RECORD(tablet_precommit)), precommit)                                                            \
-    F(ADDED(RANGE(enum precommit_use, 0, PRECOMMIT_KEYS_AFTER)), precommit_use)
+    F(ADDED(RANGE(enum precommit_use, 0, PRECOMMIT_KEYS_AFTER)), precommit_use)                              \
+    F(ADDED(RECORD(activity)), activity) /* of the sender, which a crash of the receiver names */
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
 static inline bool msg_read_tablet_has_versions(const struct msg_read_tablet *message)

@@ -149,7 +149,8 @@ RECORD_DECLARE(visible_version, VISIBLE_VERSION_FIELDS);
     F(ADDED(CHARS(HEARTBEAT_REASON_BYTES)), reason)                                           \
     F(ADDED(LIST(RECORD(participant_verdict), peer_count, NODES_MAX)),                        \
       peers)                   /* all participants */                                         \
-    F(ADDED(BOOL), wants_sync) /* an idle node should sync, to measure its disk */
+    F(ADDED(BOOL), wants_sync) /* an idle node should sync, to measure its disk */            \
+    F(ADDED(LIST(RECORD(quarantine_entry), quarantine_count, QUARANTINE_MAX)), quarantine)
 MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 #endif

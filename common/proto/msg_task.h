@@ -4,6 +4,7 @@
 #ifndef TG_COMMON_PROTO_MSG_TASK_H
 #define TG_COMMON_PROTO_MSG_TASK_H
 
+#include "common/base/activity.h"
 #include "common/catalog/job.h"
 #include "common/catalog/partition.h"
 #include "common/catalog/schema_change.h"
@@ -18,6 +19,13 @@ enum {
 };
 
 enum task_action { TASK_PROBE, TASK_LOAD, TASK_POLL, TASK_STOP };
+
+static inline enum activity_kind job_activity_kind(enum job_kind kind)
+{
+    return kind == ROUTINE_LOAD  ? ACTIVITY_ROUTINE_LOAD
+           : kind == BROKER_LOAD ? ACTIVITY_BROKER_LOAD
+                                 : ACTIVITY_EXPORT;
+}
 
 /* Only the source interprets the strings. */
 #define JOB_OBJECT_FIELDS(F)                                               \

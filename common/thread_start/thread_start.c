@@ -41,7 +41,7 @@ static void *run_thread(void *data)
 
     sigaltstack(&(stack_t){.ss_sp = start->signal_stack, .ss_size = CRASH_STACK_BYTES}, NULL);
     crash_unblock_signals();
-    activity_enter(&start->scope);
+    activity_enter(&start->scope, false);
     pthread_cleanup_push(end_thread, start); /* the thread may end with pthread_exit */
     result = start->run_posix != NULL ? start->run_posix(start->data)
                                       : (void *)(intptr_t)start->run_c11(start->data);

@@ -131,11 +131,13 @@ static void set_urgent_limits(struct daemon *daemon)
         set_limits(daemon);
 }
 
-const struct daemon_type limits_daemon = {.name = "limits",
-                                          .size = sizeof(struct limits_daemon),
-                                          .period_ms = PERIOD_MS,
-                                          .run = set_limits,
-                                          .after_batch = set_urgent_limits};
+const struct daemon_type limits_daemon = {
+    .name = "limits",
+    .quarantine_effect = "changed limits do not take effect, and state_memory_max is not enforced",
+    .size = sizeof(struct limits_daemon),
+    .period_ms = PERIOD_MS,
+    .run = set_limits,
+    .after_batch = set_urgent_limits};
 
 /* ---- feature level ---- */
 
@@ -172,6 +174,8 @@ static void raise_feature_level(struct daemon *daemon)
 }
 
 const struct daemon_type feature_level_daemon = {.name = "feature_level",
+                                                 .quarantine_effect =
+                                                     "an upgrade does not enable its features",
                                                  .size = sizeof(struct feature_level_daemon),
                                                  .period_ms = PERIOD_MS,
                                                  .run = raise_feature_level};

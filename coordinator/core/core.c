@@ -24,7 +24,7 @@
 #include "coordinator/leader/txn/sweep_daemon.h"
 
 /* In the order in which they run. */
-static const struct daemon_type *const daemon_types[] = {
+const struct daemon_type *const coordinator_daemon_types[] = {
     &cluster_init_daemon,  /* first: its command starts the log of a new cluster */
     &limits_daemon,        /* replicates the leader's limits */
     &publish_daemon,       /* has replicas bind commits */
@@ -43,8 +43,9 @@ static const struct daemon_type *const daemon_types[] = {
     &sweep_daemon,         /* aborts transactions that time out */
     &probe_daemon,         /* checks that participants can be reached */
     &feature_level_daemon, /* raises the feature level after an upgrade */
+    NULL,
 };
-enum { DAEMON_COUNT = sizeof daemon_types / sizeof daemon_types[0] };
+enum { DAEMON_COUNT = sizeof coordinator_daemon_types / sizeof coordinator_daemon_types[0] - 1 };
 _Static_assert((int)DAEMON_COUNT < COORDINATOR_DAEMONS_MAX, "the list must end with NULL");
 
 static void each_daemon(struct coordinator_core *core, void (*call)(struct daemon *daemon))
@@ -104,9 +105,15 @@ void coordinator_core_open(struct coordinator_core *core, const struct coordinat
                                             .self = core->options.self,
                                             .configured = &core->options.configured,
                                             .peers = &core->peers.table,
+                                            .quarantine = &core->quarantine.list,
                                             .options = core->options.daemons};
+    core->quarantine = (struct quarantine_source){.context = &core->context,
+                                                  .daemons = coordinator_daemon_types,
+                                                  .option = &core->options.quarantine,
+                                                  .own = &dispatch->activities};
+    dispatch->quarantine = &core->quarantine;
     for (unsigned i = 0; i < DAEMON_COUNT; i++)
-        core->daemons[i] = daemon_open(daemon_types[i], &core->context);
+        core->daemons[i] = daemon_open(coordinator_daemon_types[i], &core->context);
     connect_daemons(core);
     dispatch->consensus = env->consensus;
     dispatch->clock = env->clock;
@@ -118,8 +125,10 @@ void coordinator_core_open(struct coordinator_core *core, const struct coordinat
         coordinator_core_configured(core, core->options.self), &core->peers.table);
     dispatch->txns = txn_manager_open(env->consensus, &core->health, env->archive, env->clock);
     txn_manager_set_precommit_timeout(dispatch->txns, core->options.daemons.precommit_timeout_ms);
-    core->status = (struct status_source){
-        .context = &core->context, .jobs = &dispatch->jobs, .repairs = &dispatch->repairs};
+    core->status = (struct status_source){.context = &core->context,
+                                          .jobs = &dispatch->jobs,
+                                          .repairs = &dispatch->repairs,
+                                          .quarantine = &core->quarantine};
     dispatch->status = &core->status;
     core_peers_open(core);
     core->running = true;
@@ -161,6 +170,7 @@ void coordinator_core_on_leadership(void *data, bool leads)
     if (leads) {
         health_reset(&core->health, clock_monotonic_ms(core->env.clock));
         core->env.consensus->log_check = LOG_UNCHECKED;
+        quarantine_source_update(&core->quarantine);
         daemon_tick(coordinator_core_daemon(core, &probe_daemon)); /* may end the check at once */
         each_daemon(core, daemon_tick);
     } else {
@@ -237,6 +247,7 @@ void coordinator_core_tick(struct coordinator_core *core)
     core->status.alarms = core->dispatch.alarms;
     core->status.activities = core->dispatch.activities;
     memcpy(core->peers.table.own.zone, core->dispatch.zone, sizeof core->dispatch.zone);
+    quarantine_source_update(&core->quarantine);
     status_source_tick(&core->status);
     state_comparison_tick(core);
     core_peers_tick(core);

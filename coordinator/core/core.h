@@ -16,6 +16,7 @@
 #include "common/base/address.h"
 #include "common/base/clock_watch.h"
 #include "coordinator/leader/daemon/daemon.h"
+#include "coordinator/leader/daemon/quarantine_source.h"
 #include "coordinator/leader/health/link_watch.h"
 #include "coordinator/leader/health/peer_watch.h"
 #include "coordinator/leader/status/status_source.h"
@@ -32,7 +33,11 @@ struct coordinator_core_options {
     uint32_t listed_count;
     uint64_t participant_lease_ms;
     struct daemon_options daemons;
+    struct quarantine_option quarantine;
 };
+
+/* All daemons, followed by NULL. */
+extern const struct daemon_type *const coordinator_daemon_types[];
 
 /* The pointers are borrowed. */
 struct coordinator_env {
@@ -59,6 +64,7 @@ struct coordinator_core {
     struct coordinator_env env;
     bool running; /* between open and stop */
     struct dispatch dispatch;
+    struct quarantine_source quarantine;
     struct health health;
     struct op_waits waits;
     struct op_growth growth;

@@ -45,6 +45,8 @@ static void request_hashes(struct daemon *daemon)
 }
 
 const struct daemon_type state_hash_daemon = {.name = "state_hash",
+                                              .quarantine_effect =
+                                                  "the states of the coordinators are not compared",
                                               .size = sizeof(struct state_hash_daemon),
                                               .period_ms = PERIOD_MS,
                                               .run = request_hashes};

@@ -80,9 +80,14 @@ static int init_core(struct coordinator *c, struct tg_errmsg *msg)
 
     if (err == 0)
         err = coordinator_options_peers(c->options, options.listed, &options.listed_count, msg);
+    if (err == 0)
+        err = quarantine_option_parse(c->options->quarantine, coordinator_daemon_types,
+                                      &options.quarantine, msg);
     own.id = c->id;
     members_file_merge(&c->members.members, &own, &options.configured);
     coordinator_core_init(&c->core, &options);
+    /* It may lead before its first tick. */
+    activity_report_set_crashes(&c->core.dispatch.activities, c->crashes, c->crashes->read_us);
     c->own = coordinator_core_configured(&c->core, options.self);
     return err;
 }
@@ -492,6 +497,8 @@ int coordinator_run(const struct coordinator_options *options)
         fail_start(&c, err, msg.text);
     callback_account_set_budget(&c.memory);
     loop_run(c.loop);
+    if (c.status == 0)
+        crash_history_dismiss(c.crashes);
     loop_close(c.loop);
     tls_close(c.tls);
     guard_close(c.guard);

@@ -122,6 +122,9 @@ static void set_health_metrics(const struct coordinator *c, const struct state *
     metrics_set_gauge("tidegate_coordinator_state_differs",
                       "1 if this coordinator's state differs from that of others",
                       c->core.peers.table.own.state_verdict >= STATE_DISPUTED);
+    metrics_set_gauge("tidegate_quarantined_work",
+                      "entries in the list of quarantined work (leader only)",
+                      leads ? c->core.quarantine.list.count : 0);
     metrics_set_gauge("tidegate_participants_offline",
                       "participants that are down or unreachable (leader only)",
                       count_offline(c, state, leads));

@@ -11,6 +11,7 @@
 #include "common/login/http_login.h"
 #include "common/net/auth.h"
 #include "common/proto/node_zone.h"
+#include "coordinator/core/core.h"
 
 #define OPTIONS struct coordinator_options
 
@@ -99,6 +100,10 @@ const struct config_option coordinator_option_table[] = {
            "Seconds between comparisons of the rows of a tablet's replicas, and of the "
            "coordinators' states; 0 disables them.",
            NULL),
+    TEXT(quarantine, "",
+         "Comma-separated work that must not run, such as flush:DB.TABLE, statement:DB.TABLE@USER "
+         "or daemon:job. Set it on all coordinators.",
+         NULL),
 
     NUMBER(clean_interval_ms, 50, 3600000, "2000",
            "Milliseconds between checks for expired versions and holds.", "Retention"),
@@ -272,6 +277,10 @@ int coordinator_options_check(struct coordinator_options *options, struct tg_err
         return tg_fail(msg, TG_INVALID, "archive_keep_s %lu is less than label_keep_s %lu",
                        (unsigned long)options->archive_keep_s,
                        (unsigned long)options->label_keep_s);
+    struct quarantine_option quarantine;
+    if (quarantine_option_parse(options->quarantine, coordinator_daemon_types, &quarantine, msg) !=
+        0)
+        return TG_INVALID;
     if (http_login_check_proxies(options->trusted_proxies, msg) != 0)
         return TG_INVALID;
     if (auth_check_options(options->host, options->cluster_secret, options->second_cluster_secret,

@@ -43,6 +43,7 @@ struct coordinator_options {
     char cluster_secret_file[OPTION_PATH_BYTES];
     char second_cluster_secret[OPTION_TEXT_BYTES];
     char second_cluster_secret_file[OPTION_PATH_BYTES];
+    char quarantine[OPTION_LIST_BYTES];
     char trusted_proxies[OPTION_LIST_BYTES];
     char allowed_hosts[OPTION_LIST_BYTES];
     bool allow_empty_password;

@@ -102,7 +102,9 @@ static int show_entry(void *data, const struct raft_stored_log *log, struct tg_e
         buf_printf(&out,
                    "It can be rejected: %s\n"
                    "To discard all of its commands, stop every coordinator and run this on each:\n"
-                   "  tidegate-coordinator --config FILE " RECOVER_REJECT " %s\n",
+                   "  tidegate-coordinator --config FILE " RECOVER_REJECT " %s\n"
+                   "If a command names no user, the next leader may propose it again. So also set\n"
+                   "quarantine = command:NAME on every coordinator, with that command's name.\n",
                    msg->text, rejected_entry_print(*mark, text));
     err = buf_cstr(&out) != NULL ? 0 : tg_fail(msg, TG_NOMEM, "out of memory");
     if (err == 0)

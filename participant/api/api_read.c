@@ -11,6 +11,7 @@
 #include "common/base/clock.h"
 #include "common/base/fair_share.h"
 #include "common/base/json.h"
+#include "common/base/quarantine.h"
 #include "participant/api/read_stream.h"
 
 enum { PARAMETER_SHOWN_BYTES = 64, HEADERS_BYTES = 384 + FEED_TOKEN_BYTES };
@@ -190,6 +191,14 @@ static void on_done(void *data, int err, const struct tg_errmsg *msg, struct buf
     free_read(read);
 }
 
+static int check_quarantine(const struct read_request *request, const char *user,
+                            struct tg_errmsg *msg)
+{
+    const struct activity read = activity_of_user(ACTIVITY_READ, user, request->db, request->table);
+
+    return quarantine_admit(&read, msg);
+}
+
 void api_read(struct loop *loop, struct read_service *service, struct guard *guard,
               struct load_history *history, enum read_kind kind, struct http_exchange *exchange,
               const struct http_params *params)
@@ -202,7 +211,10 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
                                  lookup, (void *)http, &read->request, &msg);
     if (err == 0)
         err = check_parameters(http, kind, &msg);
+    if (err == 0)
+        err = check_quarantine(&read->request, params->user, &msg);
     if (err != 0) {
+        access_entry_fail(http_exchange_access(exchange), tg_cause(err, &msg));
         api_respond_error(exchange, err, msg.text[0] != 0 ? msg.text : tg_strerror(err));
         free_read(read);
         return;

@@ -18,6 +18,7 @@
 #include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
 #include "common/base/log.h"
+#include "common/base/quarantine.h"
 #include "common/base/utf8.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_archive.h"
@@ -897,6 +898,10 @@ static int admit(struct load *load)
                 request->table);
         return set_leader_error(load, TG_NOT_FOUND, &pipeline->msg);
     }
+    /* The load of a job or a statement was admitted with that. */
+    if (request->activity.kind == ACTIVITY_LOAD &&
+        quarantine_admit(&request->activity, &pipeline->msg) != 0)
+        return set_leader_error(load, TG_REFUSED, &pipeline->msg);
     return load_admission_check(load);
 }
 

@@ -21,8 +21,13 @@
 
 static void report_activities(const struct participant_env *env, struct activity_report *report)
 {
-    if (env->crashes != NULL)
-        activity_report_set_crashes(report, env->crashes, clock_wall_us(env->clock));
+    const uint64_t wall_us = clock_wall_us(env->clock);
+
+    if (env->crashes != NULL) {
+        activity_report_set_crashes(report, env->crashes, wall_us);
+        activity_report_set_suspects(report,
+                                     (wall_us - MIN(wall_us, env->crashes->read_us)) / 1000);
+    }
     report->stall_count = activity_find_stalls((uint32_t)env->options->stall_report_s,
                                                report->stalls, ACTIVITY_STALLS_MAX);
 }
@@ -144,6 +149,7 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
     struct participant_core *core = data;
     const bool stopping = participant_core_is_stopping(core);
 
+    quarantine_install(reply->quarantine, reply->quarantine_count);
     store_note_log_point(core->store, &reply->applied);
     if (reply->applied.closed_us != 0) /* or the leader may not have looked at them */
         store_trim_log_points(core->store, &core->heartbeat.presented);

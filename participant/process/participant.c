@@ -22,6 +22,7 @@
 #include "common/base/memory_trim.h"
 #include "common/base/metrics.h"
 #include "common/base/random.h"
+#include "common/base/running_work.h"
 #include "common/http/http_probes.h"
 #include "common/login/user_sync.h"
 #include "common/net/access_log.h"
@@ -156,6 +157,26 @@ static void check_self(void *data)
 }
 
 /* ---- startup ---- */
+
+/* The work that has crashed this node must not start before the leader has sent its list. */
+static void quarantine_own_crashes(const struct crash_history *history)
+{
+    struct crash_tally tally = {0};
+    struct quarantine list = {0};
+    uint32_t age_ms;
+
+    for (const struct crash_record *crash = history->records;
+         crash < history->records + history->count; crash++)
+        if (crash->is_dismissed == 0 && crash_is_recent(crash, history->read_us, &age_ms))
+            crash_tally_add(&tally, &crash->activity, age_ms);
+    quarantine_add_crashes(&list, &tally);
+    quarantine_install(list.entries, list.count);
+}
+
+static bool is_stalled(void *watchdog)
+{
+    return watchdog_why_unready(watchdog) != NULL;
+}
 
 static int open_core(struct participant *p, struct tg_errmsg *msg)
 {
@@ -642,6 +663,7 @@ int participant_run(const struct participant_options *options)
 
     p.options = options;
     p.crashes = crash_history_keep(options->data_dir, clock_wall_us(clock_system()));
+    quarantine_own_crashes(p.crashes);
     memory_budget_init_root(&p.memory, options->memory_bytes, memory_budget_default());
     memory_trim_configure(p.memory.limit);
     p.trim.budget = &p.memory;
@@ -671,8 +693,12 @@ int participant_run(const struct participant_options *options)
     p.check_timer = loop_timer_open(p.loop, check_self, &p);
     loop_timer_start(p.check_timer, CHECK_MS, CHECK_MS);
     p.watchdog = watchdog_open(p.loop, store_syncs, p.core.store);
+    running_work_start(options->data_dir, is_stalled, p.watchdog);
     callback_account_set_budget(&p.memory);
     loop_run(p.loop);
+    running_work_stop();
+    if (p.status == 0)
+        crash_history_dismiss(p.crashes);
     watchdog_close(p.watchdog);
     close_rest(&p);
     log_info("participant", "stopped");

@@ -57,7 +57,7 @@ struct tablet_reader_pool {
     struct cached cached[TABLET_READER_IDLE_MAX];
 };
 
-/* Computes a request's cache key, which covers everything except the row limit and the call. */
+/* Computes a request's cache key, which covers everything except the row limit, the call and the activity. */
 static int key_of(const struct msg_read_tablet *message, struct digest *key)
 {
     struct msg_read_tablet same = *message;
@@ -66,6 +66,7 @@ static int key_of(const struct msg_read_tablet *message, struct digest *key)
 
     same.row_limit = 0;
     same.call = 0;
+    same.activity = (struct activity){0};
     msg_read_tablet_encode(&same, &text);
     err = text.err;
     if (err == 0)
@@ -357,16 +358,15 @@ void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet
 {
     struct work *work = tg_must_calloc(1, sizeof *work);
 
-    *work = (struct work){
-        .work = {.run = run_work,
-                 .data = work,
-                 .user = message->user,
-                 .activity = activity_of_tablet(ACTIVITY_TABLET_READ, message->tablet)},
-        .pool = pool,
-        .message = *message,
-        .done = done,
-        .data = data,
-        .call = message->call};
+    *work = (struct work){.work = {.run = run_work,
+                                   .data = work,
+                                   .user = message->user,
+                                   .activity = message->activity},
+                          .pool = pool,
+                          .message = *message,
+                          .done = done,
+                          .data = data,
+                          .call = message->call};
     memset(message, 0, sizeof *message);
     pthread_mutex_lock(&pool->lock);
     DL_APPEND(pool->items, work);

@@ -259,6 +259,7 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
     if (address == NULL || address[0] == 0)
         return tg_fail(msg, TG_UNREACHABLE, "participant %u has no address", node);
     source->message.row_limit = max;
+    source->message.activity = activity_current();
     source->message.user = memory_account_user(memory_account_current());
     const bool has_condition = source->message.condition.where != NULL;
     if (has_condition || source->message.mode == READ_TABLET_CHANGES) /* else it is little work */

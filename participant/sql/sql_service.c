@@ -231,10 +231,6 @@ static void run_query(struct rpc_cursor *c, struct sql_statement *statement)
 /* Each attempt parses the text again, because expanding a view changes the statement. */
 static void run_attempt(struct rpc_cursor *c, struct slice sql)
 {
-    static const char *const actions[] = {[SQL_SELECT] = "SELECT",
-                                          [SQL_INSERT] = "INSERT",
-                                          [SQL_DELETE] = "DELETE",
-                                          [SQL_UPDATE] = "UPDATE"};
     struct sql_work *work = &c->base.work;
     struct sql_statement statement = {0};
 
@@ -243,7 +239,7 @@ static void run_attempt(struct rpc_cursor *c, struct slice sql)
     work->views_us = 0;
     const bool may_run = sql_work_parse(work, sql, &statement);
 
-    c->access.action = actions[statement.kind];
+    c->access.action = sql_statement_keyword(&statement);
     if (may_run) {
         if (statement.kind == SQL_INSERT || statement.kind == SQL_SELECT)
             work->ctx.env.random = random_system();

@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/fair_share.h"
+#include "common/base/quarantine.h"
 #include "common/catalog/declared_type.h"
 #include "sql/select/result_encoder.h"
 #include "sql/select/view.h"
@@ -25,6 +26,30 @@ static void authorize(struct sql_work *work, uint32_t need, const char *db, cons
     ctx->err = guard_check(work->node->guard, ctx->session->user, need, db, table, &ctx->msg);
 }
 
+/* Names the thread's work, and fails if that is quarantined. `table` may be NULL. */
+static bool admit(struct sql_context *ctx, const char *action, const struct sql_table_name *table)
+{
+    const struct activity statement = activity_with_action(
+        activity_of_user(ACTIVITY_STATEMENT, ctx->session->user, table != NULL ? table->db : NULL,
+                         table != NULL ? table->table : NULL),
+        action);
+
+    activity_replace(statement);
+    if (ctx->err == 0)
+        ctx->err = quarantine_admit(&statement, &ctx->msg);
+    return ctx->err == 0;
+}
+
+const char *sql_statement_keyword(const struct sql_statement *statement)
+{
+    static const char *const keywords[] = {[SQL_SELECT] = "SELECT",
+                                           [SQL_INSERT] = "INSERT",
+                                           [SQL_DELETE] = "DELETE",
+                                           [SQL_UPDATE] = "UPDATE"};
+
+    return keywords[statement->kind];
+}
+
 bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_statement *statement)
 {
     /* The row count of an UPDATE or DELETE tells what its condition matched. */
@@ -34,7 +59,7 @@ bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_stateme
                                      [SQL_DELETE] = PRIV_SELECT | PRIV_LOAD};
     struct sql_context *ctx = &work->ctx;
 
-    if (!sql_statement_parse(ctx, text, statement))
+    if (!admit(ctx, "parsing", NULL) || !sql_statement_parse(ctx, text, statement))
         return false;
     TG_CHECK(statement->kind < sizeof needs / sizeof needs[0]);
     for (uint32_t i = 0; i < statement->table_count; i++)
@@ -48,7 +73,9 @@ bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_stateme
     for (uint32_t i = 0; i < statement->table_count && ctx->err == 0; i++)
         authorize(work, needs[statement->kind], statement->tables[i].db,
                   statement->tables[i].table);
-    return ctx->err == 0;
+    const struct sql_table_name *first = statement->table_count > 0 ? statement->tables : NULL;
+    return admit(ctx, sql_statement_keyword(statement),
+                 statement->kind == SQL_INSERT ? &statement->insert.target : first);
 }
 
 void sql_work_cancel(struct sql_work *work)
@@ -292,7 +319,6 @@ static bool open_table(struct sql_work *work, const struct sql_table_name *name,
     const struct sql_session *session = work->ctx.session;
     const uint64_t time_us = moment.time_us;
 
-    activity_set_table(name->db, name->table);
     *table = (struct sql_table){.work = work};
     memcpy(table->db, name->db, sizeof table->db);
     memcpy(table->name, name->table, sizeof table->name);
@@ -709,6 +735,7 @@ bool sql_work_load_body(struct sql_work *work, struct load_request request, stru
     if (work->txn != NULL && request.options->join == 0) /* it would commit by itself */
         return sql_fail(&work->ctx, TG_UNSUPPORTED,
                         "the statement cannot be part of a transaction; turn autocommit on");
+    request.activity = activity_current();
     request.source = &source;
     request.size_hint = body.len;
     request.is_empty = body.len == 0 && request.copy == NULL;

@@ -48,8 +48,11 @@ struct sql_work {
 /* Loop only, and does not block. A load whose rows are written still commits. */
 void sql_work_cancel(struct sql_work *work);
 
-/* sql_statement_parse(), and a check of the user's privileges on every table of the statement. */
+/* sql_statement_parse(), and a check of the user's privileges on every table of the statement. Also names the
+ * thread's activity after the statement and its first table, and fails if that is quarantined. */
 bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_statement *statement);
+/* Such as "SELECT". */
+const char *sql_statement_keyword(const struct sql_statement *statement);
 
 /* read_pin_snapshot(). Close the snapshot even on failure. */
 bool sql_work_pin(struct sql_work *work, const struct read_request *request,

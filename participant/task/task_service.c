@@ -8,6 +8,7 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "common/base/failpoint.h"
 #include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 
@@ -90,6 +91,7 @@ static void run(void *data)
 {
     struct entry *entry = data;
 
+    FAILPOINT("task.before_run");
     task_run(&entry->task, &entry->source);
     loop_post(entry->task.loads->loop, &entry->post);
 }
@@ -122,14 +124,11 @@ static void on_timer(void *data)
 
 static struct activity activity_of_order(const struct msg_task *order)
 {
-    static const enum activity_kind kinds[JOB_KINDS] = {[ROUTINE_LOAD] = ACTIVITY_ROUTINE_LOAD,
-                                                        [BROKER_LOAD] = ACTIVITY_BROKER_LOAD,
-                                                        [EXPORT_JOB] = ACTIVITY_EXPORT};
     struct activity activity =
-        activity_of_user(kinds[order->kind], order->owner, order->db, order->name);
+        activity_of_user(job_activity_kind(order->kind), order->owner, order->db, order->name);
 
     activity.job = order->job;
-    return activity;
+    return activity_with_action(activity, order->action == TASK_PROBE ? "probe" : "load");
 }
 
 /* Takes the order. Returns NULL if too many tasks wait. */

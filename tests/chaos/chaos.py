@@ -40,7 +40,7 @@ from connectors import SINK_DDL, FlinkJob, KafkaTask
 from features import partitioned
 from final import Final
 from history import History
-from ledger import divergence_reports, purge, statement, states_were_compared
+from ledger import divergence_reports, purge, quarantine_reports, statement, states_were_compared
 from nodes import ZONES, Cluster
 from readers import FeedConsumer, Maintainer, Scanner, Watcher
 from schedule import KINDS, ExitMonitor, plan_clusters, plan_rounds
@@ -282,8 +282,8 @@ def check_idle(cluster):
 
 
 def stop_all(cluster):
-    """Stops all nodes and returns the number of unclean exits and bug reports."""
-    violations = []
+    """Stops all nodes and returns the number of unclean exits, bug reports and quarantines."""
+    violations = quarantine_reports(cluster)
     for node in cluster.nodes():
         if node.terminate() is None or node.child.returncode != 0:
             violations.append(f"{node} exited with status {node.child.returncode}")

@@ -32,7 +32,7 @@ POINTS = {
 EXPORT_POINTS = [
     f"export.{step}" for step in ("loaded", "written", "committed", "confirmed", "hinted")
 ]
-# Points at which tests only hold a thread; see Node.hold in tide.py.
+# Points at which tests only hold a thread or plant a crash; see Node.hold in tide.py.
 HOLD_POINTS = [
     "clone.staged_before_copy",
     "clone.staged_after_copy",
@@ -40,10 +40,12 @@ HOLD_POINTS = [
     "clone.before_read",
     "compact.before_flush",
     "gc.tablet_extents_deleted",
+    "job.before_plan",
     "read.inputs_opened",
     "read.state_taken",
     "scrub.before_verify",
     "sql.before_one_instant",
+    "task.before_run",
 ]
 # Actions that may only delay or fail a request: (name, action, node).
 NONFATAL = [

@@ -45,6 +45,12 @@ def divergence_reports(cluster):
     ]
 
 
+def quarantine_reports(cluster):
+    """Kills, pauses and disk faults must leave no work quarantined."""
+    problems = cluster.status("/api/status")["problems"]
+    return [f"quarantined: {p['tables']}" for p in problems if p["name"] == "work_quarantined"]
+
+
 def states_were_compared(cluster):
     nodes = cluster.coordinators
     return len(nodes) == 1 or any(" state_agrees " in node.log() for node in nodes)

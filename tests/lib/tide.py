@@ -30,7 +30,6 @@ import json
 import os
 import random
 import re
-import resource
 import shutil
 import signal
 import socket
@@ -340,7 +339,7 @@ class HeldPoint:
         action = f"hold:{uuid.uuid4().hex[:8]}"
         self.node = node
         self.line = f"{name} {action} {hit} {node.pid}\n"
-        self.arrival = f"failpoint {name} {action}"
+        self.arrival = f"failpoint {name.partition('@')[0]} {action}"
 
     def wait_reached(self):
         """Waits until a thread of the node has stopped at the point."""
@@ -506,7 +505,6 @@ class Node:
         """Makes this process abort, without a core file, at its next arrival at a failpoint."""
         file = self.cluster.failpoint_file
         assert file.exists(), "crash_at() needs a cluster with failpoints=True"
-        resource.prlimit(self.pid, resource.RLIMIT_CORE, (0, 0))
         write_atomically(file, f"{file.read_text()}{name} crash 1 {self.pid}\n")
 
     def bug_report(self):

@@ -32,6 +32,7 @@ from ledger import (
     divergence_reports,
     make_table,
     purge,
+    quarantine_reports,
     start_cleaning,
     statement,
     states_were_compared,
@@ -230,7 +231,7 @@ class PowerCuts:
             cuts = min(TABLE_CUTS, self.options.cuts - number)
             self.table(number, cuts)
             number += cuts
-            self.record(divergence_reports(self.cluster))
+            self.record(divergence_reports(self.cluster) + quarantine_reports(self.cluster))
         if not self.violations:
             tide.wait_until("the states are compared", lambda: states_were_compared(self.cluster))
 

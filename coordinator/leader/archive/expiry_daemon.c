@@ -218,5 +218,8 @@ static void release(struct daemon *daemon)
     buf_close(&d->next);
 }
 
-const struct daemon_type expiry_daemon = {
-    .name = "expiry", .size = sizeof(struct expiry_daemon), .run = run, .release = release};
+const struct daemon_type expiry_daemon = {.name = "expiry",
+                                          .quarantine_effect = "old records stay in the archive",
+                                          .size = sizeof(struct expiry_daemon),
+                                          .run = run,
+                                          .release = release};

@@ -203,4 +203,8 @@ static void release(struct daemon *daemon)
 }
 
 const struct daemon_type timeline_daemon = {
-    .name = "timeline", .size = sizeof(struct timeline_daemon), .run = run, .release = release};
+    .name = "timeline",
+    .quarantine_effect = "timelines are not archived, so the coordinators' memory grows",
+    .size = sizeof(struct timeline_daemon),
+    .run = run,
+    .release = release};

@@ -115,4 +115,8 @@ static void run(struct daemon *daemon)
 }
 
 const struct daemon_type txn_archiver = {
-    .name = "txn_archiver", .size = sizeof(struct txn_archiver), .run = run, .after_batch = run};
+    .name = "txn_archiver",
+    .quarantine_effect = "finished transactions stay in memory, so loads are finally refused",
+    .size = sizeof(struct txn_archiver),
+    .run = run,
+    .after_batch = run};

@@ -18,6 +18,7 @@ struct daemon_call {
     daemon_applied *applied;
     daemon_replied *replied;
     record_type *reply; /* of a request to a participant */
+    bool is_refused;    /* a proposal whose command is quarantined */
     size_t arg_bytes;
     max_align_t arg[];
 };
@@ -66,10 +67,21 @@ static struct activity activity_of(const struct daemon *daemon)
     return activity_of_node(ACTIVITY_DAEMON, daemon->type->name);
 }
 
+static bool is_quarantined(const struct daemon *daemon, enum activity_kind kind, const char *name)
+{
+    const struct quarantine *list = daemon->context->quarantine;
+
+    if (list == NULL || list->count == 0 || daemon->type->quarantine_effect == NULL)
+        return false;
+    const struct activity work = activity_of_node(kind, name);
+    return quarantine_find(list, &work) != NULL;
+}
+
 /* Sending can cancel an earlier request, whose callback may try to run the daemon again. */
 static void enter(struct daemon *daemon, void (*step)(struct daemon *daemon))
 {
-    if (step == NULL || daemon->running || !may_run(daemon))
+    if (step == NULL || daemon->running || !may_run(daemon) ||
+        is_quarantined(daemon, ACTIVITY_DAEMON, daemon->type->name))
         return;
     daemon->running = true;
     IN_ACTIVITY(activity_of(daemon), step(daemon));
@@ -136,6 +148,8 @@ static void on_applied(struct consensus_request *request, int err,
 {
     struct daemon_call *call = request->data;
 
+    if (call->is_refused)
+        err = TG_REFUSED;
     if (untrack(call) && call->applied != NULL)
         IN_ACTIVITY(activity_of(call->daemon), call->applied(call->daemon, call->arg, err, result));
     free(call);
@@ -148,7 +162,12 @@ void daemon_propose(struct daemon *daemon, const struct command *command, daemon
 
     call->applied = done;
     call->request = (struct consensus_request){.done = on_applied, .data = call};
-    consensus_propose(daemon->context->consensus, command, &call->request);
+    call->is_refused = is_quarantined(daemon, ACTIVITY_COMMAND, command_type_name(command->type));
+    /* A read barrier writes nothing, and completes later, as the caller expects. */
+    if (call->is_refused)
+        consensus_read_barrier(daemon->context->consensus, &call->request);
+    else
+        consensus_propose(daemon->context->consensus, command, &call->request);
 }
 
 void daemon_barrier(struct daemon *daemon)

@@ -14,6 +14,7 @@
 #define TG_COORDINATOR_LEADER_DAEMON_DAEMON_H
 
 #include "common/base/clock.h"
+#include "common/base/quarantine.h"
 #include "common/base/random.h"
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/leader/health/health.h"
@@ -62,6 +63,7 @@ struct daemon_context {
     uint64_t self;
     const struct coordinator_infos *configured; /* the coordinators option */
     const struct peer_table *peers;
+    const struct quarantine *quarantine; /* may be NULL */
     struct daemon_options options;
     struct daemon_counters counters;
 };
@@ -75,9 +77,12 @@ struct daemon {
     bool running;
 };
 
-/* run and after_batch are called only on a leader whose log is current, and never from within each other. */
+/* run and after_batch are called only on a leader whose log is current, not during a quarantine,
+ * and never from within each other. */
 struct daemon_type {
-    const char *name;   /* in crash reports and the status */
+    const char *name; /* in crash reports and the status */
+    /* What suffers while it is quarantined. NULL if it never is, because the cluster cannot work without it. */
+    const char *quarantine_effect;
     size_t size;        /* of the daemon's struct */
     uint64_t period_ms; /* between runs; 0 to run on every tick */
     void (*run)(struct daemon *daemon);
@@ -108,7 +113,8 @@ void daemon_after_batch(struct daemon *daemon);
 /* err and result are those of a consensus_request. */
 typedef void daemon_applied(struct daemon *daemon, const void *arg, int err,
                             const struct apply_result *result);
-/* Borrows the command during the call. `done` may be NULL. */
+/* Borrows the command during the call. `done` may be NULL. A command whose type is quarantined is not
+ * proposed, and ends with TG_REFUSED. */
 void daemon_propose(struct daemon *daemon, const struct command *command, daemon_applied *done,
                     struct slice arg);
 

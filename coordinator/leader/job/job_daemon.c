@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/failpoint.h"
 #include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/search.h"
@@ -143,6 +144,7 @@ static struct job_view view_of(struct daemon *daemon)
 
     return (struct job_view){.state = daemon_state(daemon),
                              .health = daemon->context->health,
+                             .quarantine = daemon->context->quarantine,
                              .random = daemon->context->random,
                              .now_ms = daemon_now_ms(daemon),
                              .elapsed_ms = daemon_elapsed_ms(daemon),
@@ -186,6 +188,7 @@ static void plan(struct daemon *daemon, struct job_planner *planner, const struc
 
     view.nodes = nodes;
     planner->is_due = false;
+    FAILPOINT("job.before_plan");
     job_planner_plan(&view, planner);
 }
 
@@ -275,8 +278,11 @@ static void release(struct daemon *daemon)
                        consensus_is_leader(daemon->context->consensus) ? NULL : &view);
 }
 
-const struct daemon_type job_daemon = {
-    .name = "job", .size = sizeof(struct job_daemon), .run = plan_jobs, .release = release};
+const struct daemon_type job_daemon = {.name = "job",
+                                       .quarantine_effect = "no load job or export runs",
+                                       .size = sizeof(struct job_daemon),
+                                       .run = plan_jobs,
+                                       .release = release};
 
 /* ---- Metrics ---- */
 

@@ -521,6 +521,29 @@ static bool lacks_target(const struct job_view *view, struct job_planner *planne
     return false;
 }
 
+/* Whether the job's tasks are quarantined. A job that has crashed participants fails, so that its user learns
+ * of it. One that was only running when they died may be innocent, and waits. */
+static bool is_quarantined(const struct job_view *view, struct job_planner *planner)
+{
+    const struct job *job = job_of(view, planner);
+    const struct activity tasks = {.kind = job_activity_kind(job->kind), .job = job->id};
+    const struct quarantine_entry *entry = quarantine_find(view->quarantine, &tasks);
+    char reason[QUARANTINE_TEXT_BYTES];
+
+    if (entry == NULL)
+        return false;
+    if (entry->cause == QUARANTINE_BY_CRASHES && job->state == JOB_RUNNING) {
+        job_give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
+                    "its tasks have crashed participants %" PRIu32 " times; before you run it "
+                    "again, see docs/operate/runbook.md#a-node-keeps-crashing",
+                    entry->count);
+    } else {
+        quarantine_describe(entry, reason);
+        snprintf(planner->error, sizeof planner->error, "the job is quarantined %s", reason);
+    }
+    return true;
+}
+
 void job_planner_plan(const struct job_view *view, struct job_planner *planner)
 {
     const struct job *job = job_of(view, planner);
@@ -528,7 +551,7 @@ void job_planner_plan(const struct job_view *view, struct job_planner *planner)
     for (uint32_t i = 0; i <= JOB_PROBE_SLOT; i++)
         if (planner->slots[i].task != 0)
             poll_task(view, planner, &planner->slots[i]);
-    if (planner->proposals > 0)
+    if (planner->proposals > 0 || is_quarantined(view, planner))
         return;
     if (job->kind == EXPORT_JOB && !job->lake.is_database)
         export_update_work(view, planner);

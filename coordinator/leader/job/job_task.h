@@ -94,6 +94,7 @@ struct job_nodes {
 struct job_view {
     const struct state *state;
     const struct health *health;
+    const struct quarantine *quarantine; /* may be NULL */
     struct random_source *random;
     uint64_t now_ms, elapsed_ms;
     /* Only job_planner_plan needs these three. */

@@ -73,7 +73,8 @@ static bool read_blocks(struct compare_daemon *d, struct comparison *c, const st
 {
     const struct schema *schema = table_schema_at(tablet->table, c->version);
     uint32_t columns[COLUMNS_MAX] = {0};
-    struct msg_read_tablet message = {.tablet = tablet->id,
+    struct msg_read_tablet message = {.activity = activity_current(),
+                                      .tablet = tablet->id,
                                       .version = c->version,
                                       .clustered = c->clustered,
                                       .loss_generation = tablet->loss_generation,
@@ -263,5 +264,8 @@ static void release(struct daemon *daemon)
     buf_close(&d->due);
 }
 
-const struct daemon_type compare_daemon = {
-    .name = "compare", .size = sizeof(struct compare_daemon), .run = run, .release = release};
+const struct daemon_type compare_daemon = {.name = "compare",
+                                           .quarantine_effect = "replicas are not compared",
+                                           .size = sizeof(struct compare_daemon),
+                                           .run = run,
+                                           .release = release};

@@ -86,5 +86,8 @@ static void release(struct daemon *daemon)
     move_planner_close(&((struct move_daemon *)daemon)->planner);
 }
 
-const struct daemon_type move_daemon = {
-    .name = "move", .size = sizeof(struct move_daemon), .run = run, .release = release};
+const struct daemon_type move_daemon = {.name = "move",
+                                        .quarantine_effect = "replicas are not replaced or moved",
+                                        .size = sizeof(struct move_daemon),
+                                        .run = run,
+                                        .release = release};

@@ -195,8 +195,10 @@ static void release(struct daemon *daemon)
     free(d->spare);
 }
 
-const struct daemon_type precommit_daemon = {.name = "precommit",
-                                             .size = sizeof(struct precommit_daemon),
-                                             .period_ms = PERIOD_MS,
-                                             .run = run,
-                                             .release = release};
+const struct daemon_type precommit_daemon = {
+    .name = "precommit",
+    .quarantine_effect = "lost replicas of precommitted rows are not restored",
+    .size = sizeof(struct precommit_daemon),
+    .period_ms = PERIOD_MS,
+    .run = run,
+    .release = release};

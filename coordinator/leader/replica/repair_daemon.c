@@ -531,7 +531,8 @@ static void sweep(struct repair_daemon *d)
     }
 }
 
-/* Leaves the repairs that wait to the planner's cursor, frees the clone slots of nodes that are down, and
+/* Leaves the repairs that wait to the planner's cursor, frees the clone slots of nodes that are down
+ * and of quarantined tablets, and
  * schedules the next plan, early if a repair is due sooner. */
 static void end_plan(struct repair_daemon *d, uint64_t now)
 {
@@ -554,7 +555,9 @@ static void end_plan(struct repair_daemon *d, uint64_t now)
         }
         if (repair->not_before_ms > now)
             d->next_plan_ms = MIN(d->next_plan_ms, repair->not_before_ms);
-        repair->active &= repair_daemon_is_alive(&d->base, (node_id)repair->key.node);
+        repair->active &= repair_daemon_is_alive(&d->base, (node_id)repair->key.node) &&
+                          !repair_is_quarantined(
+                              &d->repairs, catalog_tablet(&state->catalog, repair->key.tablet));
         if (!repair->active)
             stop_working(d, repair);
     }
@@ -604,6 +607,7 @@ static void run(struct daemon *daemon)
 
     if (now < d->next_plan_ms)
         return;
+    d->repairs.quarantine = daemon->context->quarantine;
     propose_corrupt(d);
     sweep(d);
     if (daemon_state(daemon)->catalog.lagging != NULL)
@@ -619,5 +623,8 @@ static void release(struct daemon *daemon)
         discard(d, d->repairs.all);
 }
 
-const struct daemon_type repair_daemon = {
-    .name = "repair", .size = sizeof(struct repair_daemon), .run = run, .release = release};
+const struct daemon_type repair_daemon = {.name = "repair",
+                                          .quarantine_effect = "replicas are not repaired",
+                                          .size = sizeof(struct repair_daemon),
+                                          .run = run,
+                                          .release = release};

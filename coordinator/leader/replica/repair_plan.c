@@ -203,6 +203,14 @@ static enum repair_action next_action(const struct plan *p, const struct repair_
                : REPAIR_START;
 }
 
+bool repair_is_quarantined(const struct repairs *repairs, const struct tablet *tablet)
+{
+    if (repairs->quarantine == NULL || repairs->quarantine->count == 0)
+        return false;
+    const struct activity clone = activity_of_tablet(ACTIVITY_CLONE, tablet->table->id, tablet->id);
+    return quarantine_find(repairs->quarantine, &clone) != NULL;
+}
+
 /* `repair` may be NULL. */
 static void plan_replica(struct plan *p, const struct tablet *tablet, const struct replica *replica,
                          const struct repair *repair)
@@ -210,7 +218,7 @@ static void plan_replica(struct plan *p, const struct tablet *tablet, const stru
     static const struct repair none = {0};
     const int into = index_of(p, replica->node);
 
-    if (into < 0 || !p->alive[into])
+    if (into < 0 || !p->alive[into] || repair_is_quarantined(p->repairs, tablet))
         return;
     if (p->count == REPAIR_STEPS_MAX) {
         p->repairs->turns[into].has_waiting = true;

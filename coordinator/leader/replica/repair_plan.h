@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/base/hash.h"
+#include "common/base/quarantine.h"
 #include "common/proto/msg_clone.h"
 #include "coordinator/leader/health/health.h"
 #include "coordinator/machine/state/state.h"
@@ -64,7 +65,8 @@ struct repair {
 };
 
 struct repairs {
-    struct repair *all; /* by key */
+    const struct quarantine *quarantine; /* borrowed; may be NULL */
+    struct repair *all;                  /* by key */
     /* Those that every plan visits: they have a round or a call, or have just ended one. */
     struct repair *working;
     tablet_id cursor; /* the lagging tablet at which the next plan searches; 0: the first */
@@ -99,7 +101,11 @@ bool repair_is_obsolete(const struct state *state, const struct repair *repair);
 /* Fills in the versions and the digest that the round must verify against the Raft log. */
 void repair_set_expected(const struct tablet *tablet, const struct replica *replica,
                          struct msg_clone *message);
-/* Fills in up to REPAIR_STEPS_MAX steps and returns their count. Skips nodes that are down. Changes
+/* Whether the clones of the tablet's table are quarantined. */
+bool repair_is_quarantined(const struct repairs *repairs, const struct tablet *tablet);
+
+/* Fills in up to REPAIR_STEPS_MAX steps and returns their count. Skips nodes that are down, and
+ * quarantined tablets. Changes
  * only the cursor and the turns.
  *
  * A tablet can have no healthy replica and yet have lost nothing: transactions may have been

@@ -136,4 +136,7 @@ static void run(struct daemon *daemon)
 }
 
 const struct daemon_type clean_daemon = {
-    .name = "clean", .size = sizeof(struct clean_daemon), .run = run};
+    .name = "clean",
+    .quarantine_effect = "nothing expires or is erased, and no dynamic partition is added",
+    .size = sizeof(struct clean_daemon),
+    .run = run};

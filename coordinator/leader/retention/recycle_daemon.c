@@ -17,5 +17,8 @@ static void run(struct daemon *daemon)
     daemon_propose(daemon, &(struct command){.type = COMMAND_RECYCLE_EXPIRE}, NULL, DAEMON_NO_ARG);
 }
 
-const struct daemon_type recycle_daemon = {
-    .name = "recycle", .size = sizeof(struct daemon), .period_ms = PERIOD_MS, .run = run};
+const struct daemon_type recycle_daemon = {.name = "recycle",
+                                           .quarantine_effect = "the recycle bin is not emptied",
+                                           .size = sizeof(struct daemon),
+                                           .period_ms = PERIOD_MS,
+                                           .run = run};

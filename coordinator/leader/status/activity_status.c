@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Describes the crashes and the stalled work of a node. */
+/* Describes the crashes and the stalled work of a node, and the quarantined work. */
 #include "coordinator/leader/status/activity_status.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-enum { DETAIL_BYTES = 160 };
+enum { DETAIL_BYTES = 256 };
 
 /* The table's current name is what a user needs, so ids take precedence over reported names. */
 static const struct table *find_table(const struct state *state, const struct activity *activity)
@@ -16,6 +16,8 @@ static const struct table *find_table(const struct state *state, const struct ac
 
     if (tablet != NULL)
         return tablet->table;
+    if (activity->table != 0)
+        return catalog_stored_table(&state->catalog, activity->table);
     if (job != NULL && job->target_count == 1)
         return catalog_stored_table(&state->catalog, job->targets[0].table);
     return NULL;
@@ -28,9 +30,10 @@ static void visit_object(const struct state *state, const struct activity *activ
     const struct database *db =
         table != NULL ? catalog_stored_database(&state->catalog, table->db) : NULL;
     const char *db_name = db != NULL ? db->name : activity->db;
-    const char *table_name = db != NULL                      ? table->name
-                             : activity_is_request(activity) ? activity->object
-                                                             : "";
+    const char *table_name = db != NULL ? table->name
+                             : activity_is_request(activity) || activity_is_of_tablet(activity)
+                                 ? activity->object
+                                 : "";
 
     snprintf(object.db, sizeof object.db, "%s", db_name[0] != '\0' ? db_name : "*");
     snprintf(object.table, sizeof object.table, "%.*s", NAME_BYTES - 1,
@@ -45,7 +48,7 @@ static uint32_t count_recent(struct node_activities node)
     uint32_t count = 0;
 
     while (node.report != NULL && count < node.report->crash_count &&
-           node.report->crashes[count].age_s + node.age_s < CRASH_RECENT_S)
+           node.report->crashes[count].age_ms / 1000 + node.age_s < CRASH_RECENT_S)
         count++;
     return count;
 }
@@ -63,7 +66,7 @@ static uint32_t count_alike(const struct crash_report *crash, const struct crash
 
     for (const struct crash_report *other = begin; other < end; other++)
         count += other->was_sent == crash->was_sent &&
-                 activity_equal(&other->activity, &crash->activity);
+                 activity_is_same_work(&other->activity, &crash->activity);
     return count;
 }
 
@@ -85,7 +88,7 @@ void activity_each_crash(const struct state *state, struct node_activities node,
         snprintf(detail, sizeof detail,
                  "%" PRIu32 " %s of %s %" PRIu64 ", last SIG%s %" PRIu64 " s ago", count,
                  count == 1 ? "crash" : "crashes", node.role, node.id,
-                 signal != NULL ? signal : "?", crash->age_s + node.age_s);
+                 signal != NULL ? signal : "?", crash->age_ms / 1000 + node.age_s);
         visit_object(state, &crash->activity,
                      (struct object_facts){.has_crashed = true, .name = name, .detail = detail},
                      visit, data);
@@ -104,6 +107,25 @@ void activity_each_stall(const struct state *state, struct node_activities node,
                  node.role, node.id, stall->seconds);
         visit_object(state, &stall->activity,
                      (struct object_facts){.is_stalled = true, .name = name, .detail = detail},
+                     visit, data);
+    }
+}
+
+void activity_each_quarantined(const struct state *state, const struct quarantine_source *source,
+                               activity_visit *visit, void *data)
+{
+    for (uint32_t i = 0; i < source->list.count; i++) {
+        const struct quarantine_entry *entry = &source->list.entries[i];
+        char name[ACTIVITY_TEXT_BYTES], reason[QUARANTINE_TEXT_BYTES], detail[DETAIL_BYTES];
+
+        activity_describe(&entry->work, name);
+        quarantine_describe(entry, reason);
+        snprintf(detail, sizeof detail, "%s; %s", reason,
+                 entry->work.table == QUARANTINE_UNKNOWN_TABLE
+                     ? "there is no such table"
+                     : quarantine_source_effect(source, &entry->work));
+        visit_object(state, &entry->work,
+                     (struct object_facts){.is_quarantined = true, .name = name, .detail = detail},
                      visit, data);
     }
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Turns what a node reports about its crashes and its stalled work into objects of the status, and
- * finds the table that each belongs to. No I/O. */
+/* Turns what a node reports about its crashes and its stalled work, and the quarantined work, into
+ * objects of the status, and finds the table that each belongs to. No I/O. */
 #ifndef TG_COORDINATOR_LEADER_STATUS_ACTIVITY_STATUS_H
 #define TG_COORDINATOR_LEADER_STATUS_ACTIVITY_STATUS_H
 
+#include "coordinator/leader/daemon/quarantine_source.h"
 #include "coordinator/leader/status/status_facts.h"
 #include "coordinator/machine/state/state.h"
 
@@ -27,5 +28,7 @@ void activity_each_crash(const struct state *state, struct node_activities node,
                          activity_visit *visit, void *data);
 void activity_each_stall(const struct state *state, struct node_activities node,
                          activity_visit *visit, void *data);
+void activity_each_quarantined(const struct state *state, const struct quarantine_source *source,
+                               activity_visit *visit, void *data);
 
 #endif

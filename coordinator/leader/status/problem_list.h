@@ -90,6 +90,10 @@ PROBLEM(clock_behind_log, CRITICAL, 0, "TidegateClockBehindLog",
     "The leader's clock is behind the time of the last commit: it was ahead earlier, or is behind now. Until it catches up, commits get wrong times, and reads as of a time and reads of tables with a row TTL are refused. No rows are lost.",
     "Check the clocks of the coordinators, and correct them if they are wrong. If they are right, wait for as long as the metric tidegate_clock_behind_seconds says, or move to a new cluster with a backup. Do not set the clocks ahead.",
     "runbook.md#the-clock-was-wrong")
+PROBLEM(work_quarantined, CRITICAL, 0, "TidegateWorkQuarantined",
+    "This work does not run, because nodes kept dying while it ran, or because the option quarantine names it. Each entry says what suffers. Nothing is deleted, and other work goes on.",
+    "Report the crash. The work is tried again after the time shown. To end its quarantine earlier, restart the nodes that it crashed, one at a time and with SIGTERM; or remove it from the option on all coordinators.",
+    "runbook.md#a-node-keeps-crashing")
 PROBLEM(coordinator_diverged, CRITICAL, 0, "TidegateCoordinatorsDiffer",
     "The state of these coordinators differs from that of the others, because of a bug or faulty memory, or because coordinators were started from old copies of their directories. If one of them leads, tables, labels and grants may change, and loads may store wrong values.",
     "If coordinators were restored from old copies, stop the one that was down meanwhile, even if it is not listed here; the commits that only it has are lost. Otherwise stop the listed one. Keep its directory and log, and replace it as the runbook describes.",
@@ -171,8 +175,8 @@ PROBLEM(replicas_differed, WARNING, ALARM_MISMATCH, "TidegateReplicasDiffer",
     "Keep the logs. Those of this coordinator name the tablet and the participants.",
     "runbook.md#replicas-differ")
 PROBLEM(recent_crashes, WARNING, 0, "TidegateNodeCrashed",
-    "These nodes crashed in the last six hours. Each entry names the work that was running; if the same work appears several times, it is likely to crash a node again.",
-    "Save the lines with `ERROR crash` from the nodes' logs, and report them. Stop work that keeps crashing as the runbook describes.",
+    "These nodes crashed in the last six hours. Each entry names the work that was running; if the same work appears several times, it is quarantined, unless the cluster cannot do without it.",
+    "Save the lines with `ERROR crash` from the nodes' logs, and report them.",
     "runbook.md#a-node-keeps-crashing")
 PROBLEM(work_stalled, WARNING, 0, "TidegateWorkStalled",
     "A flush or a round of an export has made no progress for stall_report_s. A stalled flush makes reads slower and finally delays loads; a stalled export falls behind.",

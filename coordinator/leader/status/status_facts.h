@@ -48,8 +48,8 @@ struct object_facts {
     /* Oversized tablets only, which also have a name. */
     uint32_t buckets; /* to recommend */
     char partition[NAME_BYTES];
-    /* Work that crashed a node or makes no progress. `name` and `detail` describe the work. */
-    bool has_crashed, is_stalled;
+    /* Work that crashed a node, makes no progress or is quarantined. `name` and `detail` describe it. */
+    bool has_crashed, is_stalled, is_quarantined;
     /* Transactions and jobs only. */
     char *name;         /* owned: an id or a name */
     char *label;        /* owned; of a transaction, or NULL */

@@ -232,6 +232,7 @@ static void judge_object(struct report *report, const struct object_facts *objec
         add_object_if(report, object->export_late_s > STATUS_EXPORT_LATE_S, PROBLEM_export_lagging,
                       object, NULL);
     add_object_if(report, object->is_erasure_overdue, PROBLEM_erasure_overdue, object, NULL);
+    add_object_if(report, object->is_quarantined, PROBLEM_work_quarantined, object, NULL);
     add_object_if(report, object->has_crashed, PROBLEM_recent_crashes, object, NULL);
     add_object_if(report, object->is_stalled, PROBLEM_work_stalled, object, NULL);
     add_object_if(report, object->has_failed, PROBLEM_load_job_failed, object, NULL);

@@ -744,6 +744,8 @@ static void collect_activities(struct status_source *source, const struct state 
 {
     const struct status_facts *facts = &source->facts;
 
+    if (source->quarantine != NULL)
+        activity_each_quarantined(state, source->quarantine, add_activity, source);
     for (uint32_t i = 0; i < facts->coordinator_count; i++)
         activity_each_crash(state, activities_of_coordinator(source, facts->coordinators[i].id),
                             add_activity, source);

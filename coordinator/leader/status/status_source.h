@@ -5,14 +5,16 @@
 #define TG_COORDINATOR_LEADER_STATUS_STATUS_SOURCE_H
 
 #include "coordinator/leader/daemon/daemon.h"
+#include "coordinator/leader/daemon/quarantine_source.h"
 #include "coordinator/leader/status/status_facts.h"
 
 struct status_source {
     /* Set by the owner. The pointers are borrowed. */
     const struct daemon_context *context;
-    struct daemon *const *jobs;    /* *jobs may be NULL */
-    struct daemon *const *repairs; /* likewise */
-    enum status_disk disk;         /* these four describe this coordinator */
+    struct daemon *const *jobs;                 /* *jobs may be NULL */
+    struct daemon *const *repairs;              /* likewise */
+    const struct quarantine_source *quarantine; /* may be NULL */
+    enum status_disk disk;                      /* these four describe this coordinator */
     uint64_t disk_free_bytes;
     uint32_t alarms;
     struct activity_report activities;

@@ -58,5 +58,8 @@ static void run(struct daemon *daemon)
     txn_sweep_close(&sweep);
 }
 
-const struct daemon_type sweep_daemon = {
-    .name = "sweep", .size = sizeof(struct daemon), .period_ms = SWEEP_MS, .run = run};
+const struct daemon_type sweep_daemon = {.name = "sweep",
+                                         .quarantine_effect = "transactions do not time out",
+                                         .size = sizeof(struct daemon),
+                                         .period_ms = SWEEP_MS,
+                                         .run = run};

@@ -216,6 +216,14 @@ const char *command_type_name(enum command_type type)
     return is_known(type) ? infos[type].name : "unknown";
 }
 
+enum command_type command_type_named(const char *name)
+{
+    for (enum command_type type = 0; type < sizeof infos / sizeof infos[0]; type++)
+        if (is_known(type) && strcmp(infos[type].name, name) == 0)
+            return type;
+    return 0;
+}
+
 uint32_t command_initial_level(const struct command_cluster_init *init)
 {
     return init->feature_level != 0 ? init->feature_level : 1;

@@ -804,6 +804,8 @@ void command_close(struct command *command);
 
 /* "TXN_BEGIN" and so on, or "unknown". */
 const char *command_type_name(enum command_type type);
+/* The reverse. Returns 0 for an unknown name. */
+enum command_type command_type_named(const char *name);
 /* The feature level needed to decode the command: that of its row, or of a SINCE field it uses. */
 uint32_t command_level(const struct command *command);
 /* The feature level at which CLUSTER_INIT starts a cluster. */

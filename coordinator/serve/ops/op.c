@@ -129,6 +129,39 @@ static int bind_sql(struct op_call *call, const struct statement_form *form, str
     return err != 0 ? err : op_authorize(call, op->need, call->db, call->table, msg);
 }
 
+/* Names the call's work, and fails if that is quarantined. Work without an action never is. */
+static int admit(struct op_call *call, const char *action, struct tg_errmsg *msg)
+{
+    const char *db =
+        call->table[0] != '\0' ? call->db : NULL; /* or it may be the session's default */
+
+    call->activity = activity_with_action(
+        activity_of_user(ACTIVITY_OPERATION, call->user, db, call->table), action);
+    activity_replace(call->activity);
+    return quarantine_check(call->context.quarantine, &call->activity, msg);
+}
+
+/* Returns NULL for what must always work: the status, logins, aborts, and asking for the outcome of a load. */
+static const char *action_of(enum query_kind kind)
+{
+    const struct operation *op = operation_of_kind(kind);
+
+    switch (kind) {
+    case QUERY_SCHEMA:
+        return "SCHEMA";
+    case QUERY_COUNT:
+        return "COUNT";
+    case QUERY_INFORMATION_SCHEMA:
+        return "INFORMATION_SCHEMA";
+    case QUERY_VIEW:
+        return "VIEW";
+    case QUERY_ICEBERG:
+        return "ICEBERG";
+    default:
+        return op != NULL && kind != QUERY_STATUS ? op->name : NULL;
+    }
+}
+
 static int start_statement(struct op_call *call, struct tg_errmsg *msg)
 {
     struct session_statement statement;
@@ -138,9 +171,12 @@ static int start_statement(struct op_call *call, struct tg_errmsg *msg)
     call->access = tg_must_malloc(sizeof *call->access);
     access_entry_init(call->access, "rpc", statement.form.keywords, call->user, call->client);
     if (statement.kind == STATEMENT_OPERATION) {
-        if ((err = bind_sql(call, &statement.form, msg)) == 0)
-            start_handler(call, statement.form.op->kind);
-    } else if (err != TG_NOMEM) {
+        const enum query_kind kind = statement.form.op->kind;
+
+        if ((err = bind_sql(call, &statement.form, msg)) == 0 &&
+            (err = admit(call, action_of(kind), msg)) == 0)
+            start_handler(call, kind);
+    } else if (err != TG_NOMEM && (err = admit(call, statement.form.keywords, msg)) == 0) {
         err = op_run_statement(call, msg); /* it refuses the statements that need a connection */
     }
     return err;
@@ -150,8 +186,10 @@ static int start(struct op_call *call, const struct msg_query *message, struct t
 {
     const enum query_kind kind = message->kind;
     const struct operation *op = operation_of_kind(kind);
-    int err = 0;
+    int err = admit(call, action_of(kind), msg);
 
+    if (err != 0)
+        return err;
     if (kind == QUERY_STATEMENT) {
         err = start_statement(call, msg);
     } else if (op != NULL && op->path != NULL && !op->has_rpc) {
@@ -207,7 +245,7 @@ void op_run(const struct op_context *context, const struct msg_query *message, o
     call->wants_result = message->wants_result;
     int err = TG_NOMEM;
     if (buf_cstr(&call->text) != NULL)
-        IN_ACTIVITY(op_activity(call), err = start(call, message, &msg));
+        IN_ACTIVITY(call->activity, err = start(call, message, &msg));
     if (err != 0)
         op_fail(call, err, &msg);
 }

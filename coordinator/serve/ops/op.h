@@ -9,6 +9,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/clock.h"
+#include "common/base/quarantine.h"
 #include "common/proto/msg_admin.h"
 #include "common/proto/msg_query.h"
 #include "coordinator/consensus/consensus.h"
@@ -51,6 +52,7 @@ struct op_context {
     const struct peer_table *peers;           /* may be NULL */
     struct daemon *const *jobs;               /* may be NULL, and *jobs becomes NULL at shutdown */
     struct status_source *status;             /* if NULL, QUERY_STATUS fails */
+    const struct quarantine *quarantine;      /* may be NULL */
 };
 
 /* Called exactly once, possibly before op_run returns. On success, header is an encoded

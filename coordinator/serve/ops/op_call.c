@@ -19,6 +19,7 @@ struct op_call *op_open(const struct op_context *context, op_done *done, void *d
     struct op_call *call = tg_must_calloc(1, sizeof *call);
 
     call->context = *context;
+    call->activity.kind = ACTIVITY_OPERATION;
     call->request.data = call;
     call->done = done;
     call->data = data;
@@ -307,16 +308,11 @@ int op_check_truncation(const struct op_call *call, uint64_t rows, const char *n
     return 0;
 }
 
-struct activity op_activity(const struct op_call *call)
-{
-    return activity_of_user(ACTIVITY_OPERATION, call->user, call->db, call->table);
-}
-
 static int run_step(struct op_call *call, op_step *step, struct tg_errmsg *msg)
 {
     int err;
 
-    IN_ACTIVITY(op_activity(call), err = step(call, msg));
+    IN_ACTIVITY(call->activity, err = step(call, msg));
     return err;
 }
 

@@ -24,9 +24,6 @@ typedef int op_step(struct op_call *call, struct tg_errmsg *msg);
  * for the budget. */
 typedef int op_work(struct op_call *call, struct tg_errmsg *msg);
 
-/* The activity in which the steps of a call run. */
-struct activity op_activity(const struct op_call *call);
-
 /* A table or view that a new view reads. It has only its names until it is looked up. */
 struct view_source {
     char db[NAME_BYTES];
@@ -50,8 +47,9 @@ struct op_call {
     char label[LABEL_BYTES];
     char user[NAME_BYTES];
     char client[CLIENT_ADDRESS_BYTES];
-    struct access_entry
-        *access; /* owned; NULL unless it is a statement, whose tables only the leader knows */
+    struct activity activity; /* in which its steps run */
+    /* Owned. NULL unless it is a statement, whose tables only the leader knows. */
+    struct access_entry *access;
     struct request_key key; /* a statement's idempotency key */
     struct buf text;        /* NUL-terminated */
     struct op_args args;    /* args.op is NULL unless it is an operation */

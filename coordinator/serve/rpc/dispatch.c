@@ -167,6 +167,7 @@ static struct op_context context_of(struct dispatch *dispatch)
                                .growth = dispatch->growth,
                                .jobs = &dispatch->jobs,
                                .status = dispatch->status,
+                               .quarantine = dispatch_quarantine(dispatch),
                                .repairs = dispatch->repairs,
                                .publisher = dispatch->publisher,
                                .peers = dispatch->peer_status,

@@ -13,6 +13,7 @@
 #include "common/proto/msg_admin.h"
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/leader/archive/archive_store.h"
+#include "coordinator/leader/daemon/quarantine_source.h"
 #include "coordinator/leader/health/health.h"
 #include "coordinator/leader/job/job_daemon.h"
 #include "coordinator/leader/membership/members_call.h"
@@ -62,8 +63,9 @@ struct dispatch {
     enum status_disk disk;         /* free space on the local disk */
     uint64_t disk_free_bytes;
     struct activity_report activities;
-    uint32_t alarms;              /* see common/base/alarms.h */
-    struct status_source *status; /* NULL disables the status */
+    struct quarantine_source *quarantine; /* may be NULL */
+    uint32_t alarms;                      /* see common/base/alarms.h */
+    struct status_source *status;         /* NULL disables the status */
     uint64_t self;
     struct coordinator_info own;
     uint64_t bootstrap_id;       /* see struct member_list */
@@ -88,5 +90,11 @@ void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice header
 const struct dispatch_peer *dispatch_peer_find(const struct dispatch *dispatch, uint64_t id);
 /* Lists the backends from local state. A follower gets no heartbeats and reports all as alive. */
 void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends_reply *backends);
+
+/* The list for quarantine_check. */
+static inline const struct quarantine *dispatch_quarantine(const struct dispatch *dispatch)
+{
+    return dispatch->quarantine != NULL ? &dispatch->quarantine->list : NULL;
+}
 
 #endif

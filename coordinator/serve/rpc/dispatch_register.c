@@ -111,6 +111,17 @@ static uint64_t trim_time(const struct dispatch *dispatch)
     return now_us > keep_us ? now_us - keep_us : 1;
 }
 
+/* A node that has just restarted must not repeat the work that it reports as having crashed it. */
+static void share_quarantine(struct quarantine_source *source, const struct msg_heartbeat *message,
+                             struct msg_heartbeat_reply *reply)
+{
+    if (source == NULL)
+        return;
+    if (message->activities.crash_count + message->activities.suspect_count > 0)
+        quarantine_source_update(source);
+    quarantine_source_share(source, message->node, reply);
+}
+
 static void reply_to_heartbeat(struct dispatch_request *request, bool after_barrier)
 {
     struct dispatch *dispatch = request->dispatch;
@@ -135,6 +146,7 @@ static void reply_to_heartbeat(struct dispatch_request *request, bool after_barr
         dispatch->consensus->ops->elapsed_ms(dispatch->consensus), reply);
     health_share_verdicts(dispatch->health, &request->state->participants, message, is_lagging,
                           reply);
+    share_quarantine(dispatch->quarantine, message, reply);
     if (message->phase != PHASE_STOPPING)
         health_offer_rebucketing(dispatch->health, request->state, message->node, &reply->rebucket);
     replica_reports_record(&dispatch->health->reports, request->state, message,

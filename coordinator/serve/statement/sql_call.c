@@ -533,7 +533,7 @@ static void on_input(struct loop_call *step)
 
 /* Every connection may have a statement that waits for the leader, so the account's steps are small.
  * It does not wait for memory, because the statements that hold it need the same few threads. */
-static void submit(struct sql_call *call, void (*work)(void *data))
+static void submit(struct sql_call *call, void (*work)(void *data), const char *action)
 {
     const struct memory_account_options options = {.budget = call->ctx.memory,
                                                    .user = fair_share_user(call->open.session.user),
@@ -548,7 +548,14 @@ static void submit(struct sql_call *call, void (*work)(void *data))
         .data = call,
         .user = options.user,
         .account = call->ctx.account,
-        .activity = activity_of_user(ACTIVITY_STATEMENT, call->open.session.user, NULL, NULL)};
+        .activity = activity_with_action(
+            activity_of_user(ACTIVITY_STATEMENT, call->open.session.user, NULL, NULL), action)};
+    if (quarantine_check(dispatch_quarantine(call->frontend->link->dispatch), &call->work.activity,
+                         &call->ctx.msg) != 0) {
+        call->ctx.err = TG_REFUSED;
+        finish(call, (struct sql_outcome){0});
+        return;
+    }
     int err = thread_pool_submit(call->frontend->sql_workers, &call->work);
     if (err != 0) {
         sql_fail(&call->ctx, err, "too many statements are waiting; retry later");
@@ -628,9 +635,9 @@ static void continue_select(struct loop_call *step)
         msg_query_close(&request);
     } else if (call->filter.at == 0 && call->filters == NULL &&
                sql_local_needs_filters(&call->statement)) {
-        submit(call, find_filters);
+        submit(call, find_filters, "SELECT on a coordinator");
     } else {
-        submit(call, execute);
+        submit(call, execute, "SELECT on a coordinator");
     }
 }
 
@@ -718,7 +725,7 @@ static void respond(void *data, int err, const struct tg_errmsg *msg, struct sli
     if (call->filter.at > 0 && sql_check(&call->ctx, 0) && hold(call, result.len)) {
         buf_append(&call->result_sets[call->result_set_count++], result.data, result.len);
         sql_check(&call->ctx, call->result_sets[0].err);
-        submit(call, parse);
+        submit(call, parse, "parsing");
     } else {
         finish(call, (struct sql_outcome){.result = result});
     }
@@ -820,7 +827,7 @@ static void on_started(struct loop_call *step)
     } else {
         list_process(call);
         if (call->is_select)
-            submit(call, parse);
+            submit(call, parse, "parsing");
         else
             run_on_leader(call, on_leader_reply);
     }

@@ -22,6 +22,7 @@
  * the same tablet can overlap, because they write different versions and tablet_set_commit applies each
  * to the manifest that is current by then. If a repair has replaced the runs meanwhile, the step fails
  * with TG_STALE and the next visit plans again. Real failures are retried after a growing delay.
+ * The flushes or the visits of a table wait while they are quarantined.
  *
  * A crash before that transaction leaves parts that no manifest lists, and one after it leaves the
  * replaced parts. Both are deleted after the restart. The state in this file is not stored: the leader
@@ -36,6 +37,7 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
+#include "common/base/quarantine.h"
 #include "participant/storage/compact/compaction.h"
 #include "participant/storage/compact/compactor_internal.h"
 #include "participant/storage/compact/trim_mark.h"
@@ -179,6 +181,13 @@ static bool in_backoff(const struct compactor *c, const struct tablet_work *tabl
     return clock_monotonic_ms(c->options.clock) < tablet->retry_at_ms[kind];
 }
 
+static bool is_quarantined(const struct tablet_work *tablet, enum activity_kind kind)
+{
+    const struct activity work = activity_of_tablet(kind, tablet->table, tablet->id);
+
+    return quarantine_holds(&work);
+}
+
 static void record_result(struct compactor *c, struct tablet_work *tablet, enum work_kind kind,
                           const struct compaction *work, int err)
 {
@@ -248,11 +257,11 @@ static void prepare_flush(struct compaction *work)
 static bool commit_flushes(struct compactor *c, struct compaction *works, uint32_t count)
 {
     /* One transaction commits them all, so several tablets are not told apart. */
-    const tablet_id only_tablet = count == 1 ? works->state.tablet : 0;
+    const struct activity commit = activity_of_tablet(
+        ACTIVITY_FLUSH, count > 0 ? works->state.table : 0, count == 1 ? works->state.tablet : 0);
     bool more = false;
 
-    IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, only_tablet),
-                compaction_commit_flushes(works, count));
+    RUN_ACTIVITY(commit, compaction_commit_flushes(works, count));
     pthread_mutex_lock(&c->lock);
     for (struct compaction *work = works; work < works + count; work++) {
         struct tablet_work *tablet = compactor_tablet(c, work->state.tablet);
@@ -289,7 +298,8 @@ static bool flush_tablets(struct compactor *c, const struct tablet_work *list)
         tablet_set_note_tail_read(c->options.tablets, list->id, false);
         *work = begin_work(c, list->id);
         work->batch = batch;
-        IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, work->state.tablet), prepare_flush(work));
+        RUN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, work->state.table, list->id),
+                     prepare_flush(work));
         bytes += work->written_bytes;
         if (++prepared < TABLET_COMMITS_MAX && bytes < RUN_WRITE_BYTES)
             continue;
@@ -304,13 +314,15 @@ static bool flush_tablets(struct compactor *c, const struct tablet_work *list)
 
 static void collect_garbage(struct compactor *c)
 {
+    const struct activity collection = activity_of_tablet(ACTIVITY_GC, 0, 0);
+
     if (clock_monotonic_ms(c->options.clock) < c->collect_at_ms ||
-        tablet_set_run_stats(c->options.tablets).garbage_parts == 0)
+        tablet_set_run_stats(c->options.tablets).garbage_parts == 0 ||
+        quarantine_holds(&collection))
         return;
     pthread_mutex_unlock(&c->lock);
     int err;
-    IN_ACTIVITY(activity_of_tablet(ACTIVITY_GC, 0),
-                err = tablet_set_collect_garbage(c->options.tablets));
+    RUN_ACTIVITY(collection, err = tablet_set_collect_garbage(c->options.tablets));
     pthread_mutex_lock(&c->lock);
     if (err != 0)
         log_warn("compact", "delete_failed error=%s", tg_err_name(err));
@@ -588,8 +600,10 @@ static void run_large_merge(void *data)
     uint64_t waiting;
 
     pthread_mutex_lock(&c->lock);
-    IN_ACTIVITY(activity_of_tablet(ACTIVITY_COMPACTION, tablet->id),
-                run_merge(c, tablet, &large->work, large->plan));
+    /* The action keeps a visit that ends meanwhile from clearing the merge as a suspect. */
+    RUN_ACTIVITY(activity_with_action(
+                     activity_of_tablet(ACTIVITY_COMPACTION, tablet->table, tablet->id), "merge"),
+                 run_merge(c, tablet, &large->work, large->plan));
     tablet->large_last = 0;
     if (large->ends_lag)
         tablet->garbage_bytes = tablet->lag_bytes = 0;
@@ -742,9 +756,12 @@ static void run_visit(void *data)
     tablet->revisit = false;
     tablet->in_visit = true;
     struct compaction work = begin_work(c, tablet->id);
-    struct visit visit;
-    IN_ACTIVITY(activity_of_tablet(ACTIVITY_COMPACTION, tablet->id),
-                visit = visit_to_merge(c, tablet, &work));
+    struct visit visit = {.pending = true};
+    if (is_quarantined(tablet, ACTIVITY_COMPACTION))
+        leave_large_queue(c, tablet);
+    else
+        RUN_ACTIVITY(activity_of_tablet(ACTIVITY_COMPACTION, tablet->table, tablet->id),
+                     visit = visit_to_merge(c, tablet, &work));
     tablet_state_close(&work.state);
     tablet->in_visit = false;
     if (visit.worked && tablet->large_prev != NULL)
@@ -805,6 +822,7 @@ static bool examine(struct compactor *c, struct tablet_work *tablet, uint64_t no
     }
     tablet->visiting = tablet->revisit = true;
     return !tablet->flushing && !in_backoff(c, tablet, WORK_FLUSH) &&
+           !is_quarantined(tablet, ACTIVITY_FLUSH) &&
            (tablet->flush_due ||
             (o->flush_rowsets > 0 && tablet->backlog.tail >= IDLE_FLUSH_ROWSETS));
 }

@@ -11,6 +11,7 @@
 #include "common/base/hash.h"
 #include "common/base/log.h"
 #include "common/base/metrics.h"
+#include "common/base/quarantine.h"
 #include "common/base/thread_pool.h"
 #include "participant/storage/index/index_build.h"
 
@@ -90,7 +91,7 @@ static void forget(struct indexer *x, struct indexed_tablet *tablet)
 }
 
 /* Releases the lock while it works. */
-static void visit(struct indexer *x, struct indexed_tablet *tablet)
+static void visit(struct indexer *x, struct indexed_tablet *tablet, const struct activity *work)
 {
     struct shared_plan *shared = tablet->plan;
     uint64_t layout = tablet->layout;
@@ -100,8 +101,8 @@ static void visit(struct indexer *x, struct indexed_tablet *tablet)
     shared->refs++;
     pthread_mutex_unlock(&x->lock);
     int err;
-    IN_ACTIVITY(activity_of_tablet(ACTIVITY_INDEX, tablet->id),
-                err = index_build_tablet(&x->build, tablet->id, &shared->plan, &layout, &msg));
+    RUN_ACTIVITY(*work,
+                 err = index_build_tablet(&x->build, tablet->id, &shared->plan, &layout, &msg));
     if (err != 0 && err != TG_CANCELED) {
         atomic_fetch_add(&x->failures, 1);
         log_warn("index", "build_failed tablet=%lu error=%s reason=%s", tablet->id,
@@ -133,8 +134,11 @@ static uint64_t run_round(void *data)
     pthread_mutex_lock(&x->lock);
     for (struct indexed_tablet *tablet = x->tablets, *next;
          tablet != NULL && !atomic_load(&x->stop); tablet = next) {
-        if (now_ms >= tablet->retry_at_ms)
-            visit(x, tablet);
+        const struct activity work =
+            tablet_set_activity(x->build.tablets, ACTIVITY_INDEX, tablet->id);
+
+        if (now_ms >= tablet->retry_at_ms && !quarantine_holds(&work))
+            visit(x, tablet, &work);
         next = tablet->hh.next;
         if (tablet_set_last(x->build.tablets, tablet->id) == 0)
             forget(x, tablet);

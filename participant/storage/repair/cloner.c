@@ -11,6 +11,7 @@
 #include "common/base/check.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
+#include "common/base/quarantine.h"
 #include "common/base/thread_pool.h"
 #include "participant/storage/repair/clone_staged.h"
 #include "participant/storage/repair/tablet_verify.h"
@@ -128,7 +129,10 @@ static struct work *add_work(struct cloner *cloner, const struct msg_clone *mess
     work->awaits_staged = is_copying_staged(&cloner->staged, message->tablet);
     init_clone(cloner, &work->clone);
     work->clone.request = *message;
-    if (!clone_tablet_can_share(message) ||
+    /* The leader holds back the clones of a table. If pages with several tables have crashed nodes, each
+     * tablet is cloned alone, so that a further crash names its table. */
+    const struct activity shared_page = activity_of_tablet(ACTIVITY_CLONE, 0, 0);
+    if (!clone_tablet_can_share(message) || quarantine_holds(&shared_page) ||
         corruption_list_find(cloner->options.corruption, message->tablet) != 0)
         work->clone.stage = CLONE_ALONE;
     HASH_ADD(hh, cloner->works, tablet, sizeof work->tablet, work);
@@ -156,6 +160,17 @@ static bool can_take(const struct cloner *cloner, const struct worker *worker,
     return worker->count < CLONE_TABLETS_MAX;
 }
 
+static struct activity activity_of(const struct worker *worker)
+{
+    table_id table = worker->count > 0 ? worker->works[0]->clone.request.table : 0;
+
+    for (uint32_t i = 1; i < worker->count; i++)
+        if (worker->works[i]->clone.request.table != table)
+            table = 0;
+    return activity_of_tablet(ACTIVITY_CLONE, table,
+                              worker->count == 1 ? worker->works[0]->tablet : 0);
+}
+
 static void run_worker(void *data);
 
 static void start_workers(struct cloner *cloner)
@@ -177,11 +192,8 @@ static void start_workers(struct cloner *cloner)
         worker->cloner = cloner;
         worker->yields = worker->count > 0 && worker->works[0]->priority == PRIORITY_FIRST_ROUND &&
                          HASH_COUNT(cloner->works) > CLONER_YIELD_ROUNDS;
-        const tablet_id only_tablet = worker->count == 1 ? worker->works[0]->tablet : 0;
-        worker->item =
-            (struct thread_pool_item){.run = run_worker,
-                                      .data = worker,
-                                      .activity = activity_of_tablet(ACTIVITY_CLONE, only_tablet)};
+        worker->item = (struct thread_pool_item){
+            .run = run_worker, .data = worker, .activity = activity_of(worker)};
         /* Some threads always run, and the queue has room for every worker. */
         int err = worker->count > 0 ? thread_pool_submit(cloner->pool, &worker->item) : 0;
         TG_CHECK(err == 0 || atomic_load(&cloner->stop));
@@ -296,7 +308,7 @@ static int start_staged(struct cloner *cloner, const struct msg_clone_staged *me
         HASH_FIND(hh, cloner->works, &message->rowsets[i].tablet, sizeof(tablet_id), work);
         staged->skipped[i] = work != NULL && work->state != WORK_FINISHED;
     }
-    staged->item.activity = activity_of_tablet(ACTIVITY_CLONE, 0);
+    staged->item.activity = activity_of_node(ACTIVITY_DAEMON, "precommit"); /* which asks for it */
     staged->is_running = thread_pool_submit(cloner->pool, &staged->item) == 0;
     return staged->is_running ? 0 : TG_CLOSED;
 }
@@ -519,11 +531,14 @@ static uint64_t on_idle(void *data)
 
     expire_unfinished(cloner, clock_monotonic_ms(cloner->options.clock));
     expire_results(cloner, clock_monotonic_ms(cloner->options.clock));
-    bool is_checked = false;
+    if (suspect == 0)
+        return CLONER_IDLE_MS;
+    const struct activity work =
+        tablet_set_activity(cloner->options.tablets, ACTIVITY_SCRUB, suspect);
+    bool is_checked = true; /* after a quarantine, the scrubber checks the tablet */
 
-    if (suspect != 0)
-        IN_ACTIVITY(activity_of_tablet(ACTIVITY_SCRUB, suspect),
-                    is_checked = check_suspect(cloner, suspect));
+    if (!quarantine_holds(&work))
+        RUN_ACTIVITY(work, is_checked = check_suspect(cloner, suspect));
     return is_checked ? 0 : CLONER_IDLE_MS;
 }
 

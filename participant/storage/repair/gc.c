@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
+#include "common/base/quarantine.h"
 #include "common/base/thread_pool.h"
 #include "participant/storage/store/rowset_drop.h"
 #include "participant/storage/store/rowset_store.h"
@@ -51,10 +52,12 @@ static void run_drop(void *data)
 {
     struct drop *drop = data;
     struct gc *gc = drop->gc;
+    const struct activity work = drop->tablet
+                                     ? tablet_set_activity(gc->tablets, ACTIVITY_GC, drop->id)
+                                     : activity_of_tablet(ACTIVITY_GC, 0, 0);
 
-    if (!atomic_load(&gc->closing))
-        IN_ACTIVITY(activity_of_tablet(ACTIVITY_GC, drop->tablet ? drop->id : 0),
-                    do_drop(gc, drop));
+    if (!atomic_load(&gc->closing) && !quarantine_holds(&work))
+        RUN_ACTIVITY(work, do_drop(gc, drop));
     pthread_mutex_lock(&gc->lock);
     HASH_DEL(gc->pending[drop->tablet], drop);
     pthread_mutex_unlock(&gc->lock);

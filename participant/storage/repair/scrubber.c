@@ -12,6 +12,7 @@
 #include "common/base/cond.h"
 #include "common/base/knob.h"
 #include "common/base/log.h"
+#include "common/base/quarantine.h"
 #include "participant/storage/repair/tablet_verify.h"
 #include "participant/storage/repair/throttle.h"
 #include "participant/storage/store/shared_store.h"
@@ -130,9 +131,12 @@ static void scrub_after(struct scrubber *scrubber, tablet_id tablet)
             checkpoint(scrubber, 0);
             break;
         }
-        /* Otherwise a repair is pending. */
-        if (corruption_list_find(scrubber->options.corruption, tablet) == 0)
-            IN_ACTIVITY(activity_of_tablet(ACTIVITY_SCRUB, tablet), scrub_tablet(scrubber, tablet));
+        const struct activity work =
+            tablet_set_activity(scrubber->options.tablets, ACTIVITY_SCRUB, tablet);
+        const bool awaits_repair = corruption_list_find(scrubber->options.corruption, tablet) != 0;
+
+        if (!awaits_repair && !quarantine_holds(&work))
+            RUN_ACTIVITY(work, scrub_tablet(scrubber, tablet));
     }
     /* Blocks that a sweep had to leave, because a clone held their tablet. */
     int err = shared_store_sweep(scrubber->options.store, 0, UINT64_MAX, NULL);

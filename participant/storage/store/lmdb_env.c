@@ -16,6 +16,7 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/log.h"
+#include "common/base/running_work.h"
 #include "participant/storage/store/lmdb_guard.h"
 
 enum {
@@ -39,6 +40,7 @@ _Noreturn void store_fatal(const char *environment, const char *what, int code)
 {
     log_error("store", "fatal environment=%s during=%s code=%d reason=%s", environment, what, code,
               log_quote(mdb_strerror(code)));
+    running_work_discard();
     _exit(FATAL_EXIT_CODE);
 }
 
@@ -237,6 +239,7 @@ static void on_assert(MDB_env *env, const char *text)
     (void)env;
     log_error("store", "lmdb assertion=%s reason=%s", log_quote(text),
               log_quote(lmdb_guard_advice));
+    running_work_discard();
     _exit(FATAL_EXIT_CODE);
 }
 

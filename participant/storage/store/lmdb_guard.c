@@ -13,6 +13,7 @@
 
 #include "common/base/crash.h"
 #include "common/base/log_line.h"
+#include "common/base/running_work.h"
 
 struct guarded_map {
     const char *_Atomic path; /* NULL: unused slot */
@@ -54,6 +55,7 @@ static void on_crash(const struct crash *crash)
         log_line_error("store", "cannot_read environment=%s reason=\"%s: %s\"", inside ? "?" : path,
                        number == SIGBUS ? "disk error or truncated file" : "invalid page reference",
                        lmdb_guard_advice);
+        running_work_discard();
         _exit(LMDB_GUARD_EXIT_CODE);
     }
 }

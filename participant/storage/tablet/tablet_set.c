@@ -586,6 +586,16 @@ tablet_id tablet_set_take_suspect(struct tablet_set *set)
     return tablet;
 }
 
+struct activity tablet_set_activity(struct tablet_set *set, enum activity_kind kind,
+                                    tablet_id tablet)
+{
+    pthread_rwlock_rdlock(&set->lock);
+    const struct tablet *found = find(set, tablet);
+    const table_id table = found != NULL ? found->table : 0;
+    pthread_rwlock_unlock(&set->lock);
+    return activity_of_tablet(kind, table, tablet);
+}
+
 /* ---- runs ---- */
 
 void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_state *state)

@@ -4,6 +4,7 @@
 #ifndef TG_PARTICIPANT_STORAGE_TABLET_TABLET_SET_H
 #define TG_PARTICIPANT_STORAGE_TABLET_TABLET_SET_H
 
+#include "common/base/activity.h"
 #include "participant/storage/store/changelog_store.h"
 #include "participant/storage/tablet/manifest.h"
 #include "participant/storage/tablet/pending_binds.h"
@@ -53,6 +54,10 @@ tablet_id tablet_set_take_suspect(struct tablet_set *set);
 
 /* Last bound version, 0 if none. */
 version_t tablet_set_last(struct tablet_set *set, tablet_id tablet);
+
+/* Describes work on the tablet, with its table if that is known. */
+struct activity tablet_set_activity(struct tablet_set *set, enum activity_kind kind,
+                                    tablet_id tablet);
 
 /* Records that all versions of the tablet's table up to `version` are VISIBLE, whether or not they
  * are bound here. The mark never decreases. Unknown tablets are ignored and nothing is persisted,

@@ -39,20 +39,25 @@ static void test_descriptions(void **state)
     assert_int_equal(strlen(activity_of_user(ACTIVITY_LOAD, name, name, name).db), 64);
 }
 
-static void test_statement_keeps_its_first_table(void **state)
+static void test_replaced_activity_is_listed(void **state)
 {
     struct activity_scope scope = {.activity =
                                        activity_of_user(ACTIVITY_STATEMENT, "u", NULL, NULL)};
+    struct activity_suspect running[ACTIVITY_SUSPECTS_MAX];
 
     (void)state;
-    activity_enter(&scope);
-    activity_set_table("d", "first");
-    activity_set_table("d", "second");
-    IN_ACTIVITY(activity_of_tablet(ACTIVITY_GC, 1),
+    activity_enter(&scope, true);
+    assert_int_equal(activity_list_running(running), 0); /* it may be a commit */
+    activity_replace(
+        activity_with_action(activity_of_user(ACTIVITY_STATEMENT, "u", "d", "t"), "SELECT"));
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_GC, 2, 1),
                 expect_text(activity_current(), "garbage collection of tablet 1"));
-    expect_text(activity_current(), "statement on d.first for user u");
+    expect_text(activity_current(), "SELECT on d.t for user u");
+    assert_int_equal(activity_list_running(running), 1);
+    expect_text(running[0].work, "SELECT on d.t for user u");
     activity_leave(&scope);
     assert_int_equal(activity_current().kind, ACTIVITY_NONE);
+    assert_int_equal(activity_list_running(running), 0);
 }
 
 static uint32_t stalls_after(uint32_t seconds)
@@ -77,7 +82,7 @@ static void test_stall_ends_with_progress_of_a_helper(void **state)
         thread_pool_open(&(struct thread_pool_options){.threads_max = 1}, THREAD_POOL_BACKGROUND);
 
     (void)state;
-    activity_enter(&scope);
+    activity_enter(&scope, true);
     assert_int_equal(stalls_after(3), 0);
     assert_int_equal(stalls_after(1), 1);
 
@@ -90,35 +95,35 @@ static void test_stall_ends_with_progress_of_a_helper(void **state)
     assert_int_equal(stalls_after(0), 0);
 }
 
-static void test_requests_are_not_watched(void **state)
+static void test_requests_do_not_stall(void **state)
 {
     (void)state;
-    IN_ACTIVITY(activity_of_user(ACTIVITY_READ, "u", "d", "t"),
-                assert_int_equal(stalls_after(9), 0));
+    RUN_ACTIVITY(activity_of_user(ACTIVITY_READ, "u", "d", "t"),
+                 assert_int_equal(stalls_after(9), 0));
 }
 
 static void test_crash_is_recent_on_both_sides_of_the_clock(void **state)
 {
     const uint64_t at_s = 1800000000, second_us = 1000000;
     const struct crash_record crash = {.wall_us = at_s * second_us};
-    uint32_t age_s;
+    uint32_t age_ms;
 
     (void)state;
-    assert_true(crash_is_recent(&crash, (at_s + 5) * second_us, &age_s));
-    assert_int_equal(age_s, 5);
-    assert_true(crash_is_recent(&crash, (at_s - 5) * second_us, &age_s));
-    assert_int_equal(age_s, 0);
-    assert_false(crash_is_recent(&crash, (at_s + CRASH_RECENT_S) * second_us, &age_s));
-    assert_false(crash_is_recent(&crash, (at_s - CRASH_RECENT_S) * second_us, &age_s));
+    assert_true(crash_is_recent(&crash, (at_s + 5) * second_us, &age_ms));
+    assert_int_equal(age_ms, 5000);
+    assert_true(crash_is_recent(&crash, (at_s - 5) * second_us, &age_ms));
+    assert_int_equal(age_ms, 0);
+    assert_false(crash_is_recent(&crash, (at_s + CRASH_RECENT_S) * second_us, &age_ms));
+    assert_false(crash_is_recent(&crash, (at_s - CRASH_RECENT_S) * second_us, &age_ms));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_descriptions),
-        cmocka_unit_test(test_statement_keeps_its_first_table),
+        cmocka_unit_test(test_replaced_activity_is_listed),
         cmocka_unit_test(test_stall_ends_with_progress_of_a_helper),
-        cmocka_unit_test(test_requests_are_not_watched),
+        cmocka_unit_test(test_requests_do_not_stall),
         cmocka_unit_test(test_crash_is_recent_on_both_sides_of_the_clock),
     };
 

@@ -305,7 +305,7 @@ static struct crash_history read_history(void)
 static void abort_in_flush(void)
 {
     crash_history_keep(folder, 0);
-    IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 12), abort());
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 3, 12), abort());
 }
 
 static void test_crash_names_and_records_its_activity(void **state)
@@ -348,7 +348,7 @@ static void wait_for_signal_of_child(void)
 static void get_signal_in_flush(void)
 {
     crash_history_keep(folder, 0);
-    IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 12), wait_for_signal_of_child());
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 3, 12), wait_for_signal_of_child());
 }
 
 static void test_sent_signal_blames_no_work(void **state)
@@ -371,7 +371,7 @@ static void abort_on_bad_disk(void)
 {
     crash_history_keep(folder, 0);
     crash_add_check(blame_the_disk);
-    IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 12), abort());
+    IN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 3, 12), abort());
 }
 
 static void test_disk_fault_blames_no_work(void **state)

@@ -34,8 +34,11 @@ static void run(struct daemon *daemon)
     daemon_run(daemon); /* ignored */
 }
 
-static const struct daemon_type counting_daemon = {
-    .size = sizeof(struct counting_daemon), .period_ms = PERIOD_MS, .run = run};
+static const struct daemon_type counting_daemon = {.name = "counting",
+                                                   .quarantine_effect = "nothing is counted",
+                                                   .size = sizeof(struct counting_daemon),
+                                                   .period_ms = PERIOD_MS,
+                                                   .run = run};
 
 static unsigned runs(void)
 {
@@ -54,7 +57,8 @@ static void on_call(struct network *network, struct network_node to, uint16_t ty
 static void on_applied(struct daemon *daemon, const void *arg, int err,
                        const struct apply_result *result)
 {
-    (void)daemon, (void)err, (void)result;
+    (void)daemon, (void)result;
+    f.err = err;
     f.results += *(const unsigned *)arg;
 }
 
@@ -151,6 +155,43 @@ static void test_undecodable_response_is_an_error(void **state)
     assert_int_equal(f.err, TG_CORRUPT);
 }
 
+static void quarantine(enum activity_kind kind, const char *name)
+{
+    static struct quarantine list;
+
+    list.count = 0;
+    quarantine_add(&list, &(struct quarantine_entry){.work = activity_of_node(kind, name),
+                                                     .cause = QUARANTINE_BY_OPTION});
+    f.scene.context.quarantine = &list;
+}
+
+static void test_quarantined_daemon_does_not_run(void **state)
+{
+    (void)state;
+    quarantine(ACTIVITY_DAEMON, "counting");
+    daemon_run(f.daemon);
+    assert_int_equal(runs(), 0);
+    quarantine(ACTIVITY_DAEMON, "other");
+    daemon_run(f.daemon);
+    assert_int_equal(runs(), 1);
+}
+
+static void test_quarantined_command_is_not_proposed(void **state)
+{
+    const struct command command = {.type = COMMAND_HOLD_EXPIRE};
+    const uint64_t seq = coordinator_scene_state(&f.scene)->seq;
+    unsigned arg = 1;
+
+    (void)state;
+    quarantine(ACTIVITY_COMMAND, "HOLD_EXPIRE");
+    daemon_propose(f.daemon, &command, on_applied, DAEMON_ARG(arg));
+    assert_int_equal(f.results, 0);
+    fake_consensus_run(f.scene.fake);
+    assert_int_equal(f.results, 1);
+    assert_int_equal(f.err, TG_REFUSED);
+    assert_int_equal(coordinator_scene_state(&f.scene)->seq, seq);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -158,6 +199,8 @@ int main(void)
         TEST(test_runs_once_per_period_on_the_leader),
         TEST(test_results_are_dropped_after_reset_and_close),
         TEST(test_undecodable_response_is_an_error),
+        TEST(test_quarantined_daemon_does_not_run),
+        TEST(test_quarantined_command_is_not_proposed),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
