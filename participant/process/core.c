@@ -144,12 +144,21 @@ static void expire_error_logs(struct participant_core *core)
     loop_work_start(core->env.loop, &core->remove_error_logs);
 }
 
+static void observe_quarantine(struct participant_core *core,
+                               const struct msg_heartbeat_reply *reply)
+{
+    quarantine_install(reply->quarantine, reply->quarantine_count);
+    if (reply->quarantine_count != core->quarantine_count)
+        log_info("quarantine", "observed entries=%u", reply->quarantine_count);
+    core->quarantine_count = reply->quarantine_count;
+}
+
 static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
 {
     struct participant_core *core = data;
     const bool stopping = participant_core_is_stopping(core);
 
-    quarantine_install(reply->quarantine, reply->quarantine_count);
+    observe_quarantine(core, reply);
     store_note_log_point(core->store, &reply->applied);
     if (reply->applied.closed_us != 0) /* or the leader may not have looked at them */
         store_trim_log_points(core->store, &core->heartbeat.presented);

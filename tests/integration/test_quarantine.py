@@ -38,6 +38,12 @@ def select(c, **auth):
     return tide.request(c.address(), "POST", "/api/query/default_cluster", body, **auth).text()
 
 
+def observes_quarantine(participant):
+    """A participant learns of a change with its next heartbeat."""
+    changes = re.findall(r"membership joined|quarantine observed entries=(\d+)", participant.log())
+    return changes[-1] not in ("", "0")
+
+
 class Bug:
     """Plants a crash in every process, and restarts those that die, as the systemd unit does."""
 
@@ -71,7 +77,9 @@ class Bug:
             entries = problem(self.c, "work_quarantined")["tables"]
             return next((e for e in entries if re.fullmatch(work, e["name"])), None)
 
-        return self.run_until(f"{work} is quarantined", find, trigger)
+        entry = self.run_until(f"{work} is quarantined", find, trigger)
+        self.run_until("all know it", lambda: all(map(observes_quarantine, self.c.participants)))
+        return entry
 
     def check_contained(self, trigger=lambda: None):
         """Once the nodes are back, none dies, and each load into the other table succeeds."""
@@ -96,12 +104,15 @@ class Bug:
             node.start()
             self.c.wait_ready()
         tide.wait_until("the quarantine ends", lambda: not problem(self.c, "work_quarantined"))
+        tide.wait_until(
+            "all know it", lambda: not any(map(observes_quarantine, self.c.participants))
+        )
         self.c.wait_repaired()
         assert keys_of(self.c, "other") == self.loaded
 
 
 def table_id(c, name):
-    return next(t["id"] for t in c.status("/api/_tables") if t["name"] == name)
+    return next(t["id"] for t in c.status("/api/_tables")["tables"] if t["table"] == name)
 
 
 @pytest.mark.long
@@ -141,7 +152,6 @@ def test_query(cluster, kind):
         assert f"{kind} on d.t for user root is quarantined after" in query()
 
     assert bug.wait_quarantined(f"{kind} on d.t for user root", query)["table"] == "t"
-    bug.run_until("a repeat is refused", lambda: "is quarantined" in query())
     bug.check_contained(is_refused)
     bug.fix()
     assert "is quarantined" not in query(auth=tide.basic_auth("second", "pw"))
@@ -159,7 +169,6 @@ def test_load(cluster):
         return c.load("t", LARGE_BODY, {"label": "large"})
 
     bug.wait_quarantined("load on d.t for user root", load)
-    bug.run_until("a repeat is refused", lambda: "is quarantined" in load()["Message"])
     bug.check_contained(lambda: tide.assert_load_failed(load(), "is quarantined after"))
     c.commit(precommitted)
     bug.fix_and_restart()
@@ -261,6 +270,7 @@ def test_work_that_was_running_at_three_kills_in_a_row(cluster):
 
     entry = wait_entry(c, "work_quarantined", "read on d.t for user root")
     assert "after participant 1 died 3 times while it ran" in entry["detail"]
+    tide.wait_until("the participant knows it", lambda: observes_quarantine(node))
     for _ in range(2):
         response = node.get("/api/d/t/_scan")
         assert response.status == 403 and "is quarantined" in response.text()
@@ -295,6 +305,9 @@ def test_option(cluster):
     c.sql("SHOW CREATE TABLE d.t")
 
     Bug(c, f"compact.before_flush@{table_id(c, 't')}")
+    node.stop()  # its first heartbeat then brings the table's id
+    node.start()
+    c.wait_ready()
     for table in "t", "other":
         c.load_ok(table, "1\t1\n")
     tide.wait_until(
@@ -316,5 +329,5 @@ def test_option(cluster):
 )
 def test_invalid_option(tmp_path, item, error):
     options = ["--data-dir", tmp_path, "--quarantine", f"gc, {item}"]
-    result = tide.run("tidegate-coordinator", *options, status=2)
-    assert f"invalid item '{item}'" in result.stderr and error in result.stderr
+    output = tide.run("tidegate-coordinator", *options, status=2)
+    assert f"invalid item '{item}'" in output and error in output
