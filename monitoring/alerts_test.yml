@@ -354,23 +354,23 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: tidegate_stalled_work{cluster="bad"}
-        values: 0+0x20 1+0x40
-      - series: tidegate_stalled_work{cluster="good"}
-        values: 0+0x60
-    promql_expr_test:
-      - expr: sum by (cluster) (ALERTS{alertname="TidegateWorkStalled", alertstate="firing"})
-        eval_time: 30m
-        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
-
-  - interval: 1m
-    input_series:
       - series: tidegate_quarantined_work{cluster="bad"}
         values: 0+0x20 1+0x40
       - series: tidegate_quarantined_work{cluster="good"}
         values: 0+0x60
     promql_expr_test:
       - expr: sum by (cluster) (ALERTS{alertname="TidegateWorkQuarantined", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_stalled_work{cluster="bad"}
+        values: 0+0x20 1+0x40
+      - series: tidegate_stalled_work{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateWorkStalled", alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{cluster="bad"}', value: 1}]
 

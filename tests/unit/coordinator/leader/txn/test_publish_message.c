@@ -52,7 +52,8 @@ static void on_applied(void *data)
 /* Takes ownership of the builder's state. */
 static void open_fixture(struct fixture *f, struct state_builder *builder)
 {
-    *f = (struct fixture){.participants.call = publish};
+    memset(f, 0, sizeof *f);
+    f->participants.call = publish;
     coordinator_scene_open_with(&f->scene, builder);
     f->scene.context.network = &f->participants;
     f->scene.context.health = &f->health;
@@ -103,7 +104,7 @@ static void test_large_backlog_is_split_into_commands(void **state)
 {
     enum { VERSIONS = 300, EXCEEDS_BATCH = VERSIONS * BUCKETS_MAX > BATCH_BYTES_MAX };
     struct state_builder builder;
-    struct fixture f;
+    static struct fixture f; /* too large for the stack */
 
     (void)state;
     assert_true(EXCEEDS_BATCH);
@@ -139,7 +140,7 @@ static void test_message_rowset_limit(void **state)
 {
     enum { TXNS = 3, BUCKETS = 64 };
     struct state_builder builder;
-    struct fixture f;
+    static struct fixture f; /* too large for the stack */
 
     (void)state;
     state_builder_init(&builder);
