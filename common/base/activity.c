@@ -11,29 +11,39 @@
 
 #include "common/base/check.h"
 
-static const char *const kind_names[ACTIVITY_KINDS] = {
-    [ACTIVITY_NONE] = "unknown work",
-    [ACTIVITY_FLUSH] = "flush",
-    [ACTIVITY_COMPACTION] = "compaction",
-    [ACTIVITY_INDEX] = "indexing",
-    [ACTIVITY_SCRUB] = "scrub",
-    [ACTIVITY_CLONE] = "clone",
-    [ACTIVITY_GC] = "garbage collection",
-    [ACTIVITY_ROUTINE_LOAD] = "Routine Load",
-    [ACTIVITY_BROKER_LOAD] = "Broker Load",
-    [ACTIVITY_EXPORT] = "export",
-    [ACTIVITY_LOAD] = "load",
-    [ACTIVITY_READ] = "read",
-    [ACTIVITY_STATEMENT] = "statement",
-    [ACTIVITY_OPERATION] = "operation",
-    [ACTIVITY_DAEMON] = "daemon",
-    [ACTIVITY_COMMAND] = "command",
-    [ACTIVITY_RPC] = "RPC",
-    [ACTIVITY_APPLY] = "applying log index",
-    [ACTIVITY_HEARTBEAT] = "heartbeat",
-    [ACTIVITY_STORE_WRITE] = "write to the store",
-    [ACTIVITY_START] = "start-up",
+enum activity_class { ESSENTIAL, OF_TABLET, OF_JOB, REQUEST, OF_LEADER };
+
+static const struct kind {
+    const char *name;
+    enum activity_class class;
+} kinds[ACTIVITY_KINDS] = {
+    [ACTIVITY_NONE] = {"unknown work", ESSENTIAL},
+    [ACTIVITY_FLUSH] = {"flush", OF_TABLET},
+    [ACTIVITY_COMPACTION] = {"compaction", OF_TABLET},
+    [ACTIVITY_INDEX] = {"indexing", OF_TABLET},
+    [ACTIVITY_SCRUB] = {"scrub", OF_TABLET},
+    [ACTIVITY_CLONE] = {"clone", OF_TABLET},
+    [ACTIVITY_GC] = {"garbage collection", OF_TABLET},
+    [ACTIVITY_ROUTINE_LOAD] = {"Routine Load", OF_JOB},
+    [ACTIVITY_BROKER_LOAD] = {"Broker Load", OF_JOB},
+    [ACTIVITY_EXPORT] = {"export", OF_JOB},
+    [ACTIVITY_LOAD] = {"load", REQUEST},
+    [ACTIVITY_READ] = {"read", REQUEST},
+    [ACTIVITY_STATEMENT] = {"statement", REQUEST},
+    [ACTIVITY_OPERATION] = {"operation", REQUEST},
+    [ACTIVITY_DAEMON] = {"daemon", OF_LEADER},
+    [ACTIVITY_COMMAND] = {"command", OF_LEADER},
+    [ACTIVITY_RPC] = {"RPC", ESSENTIAL},
+    [ACTIVITY_APPLY] = {"applying log index", ESSENTIAL},
+    [ACTIVITY_HEARTBEAT] = {"heartbeat", ESSENTIAL},
+    [ACTIVITY_STORE_WRITE] = {"write to the store", ESSENTIAL},
+    [ACTIVITY_START] = {"start-up", ESSENTIAL},
 };
+
+static const struct kind *kind_of(const struct activity *activity)
+{
+    return &kinds[activity->kind < ACTIVITY_KINDS ? activity->kind : ACTIVITY_NONE];
+}
 
 /* ---- values ---- */
 
@@ -77,24 +87,24 @@ bool activity_is_valid(const struct activity *activity)
 
 bool activity_is_of_tablet(const struct activity *activity)
 {
-    return activity->kind >= ACTIVITY_FLUSH && activity->kind <= ACTIVITY_GC;
+    return kind_of(activity)->class == OF_TABLET;
 }
 
 bool activity_is_job(const struct activity *activity)
 {
-    return activity->kind >= ACTIVITY_ROUTINE_LOAD && activity->kind <= ACTIVITY_EXPORT;
+    return kind_of(activity)->class == OF_JOB;
 }
 
 bool activity_is_request(const struct activity *activity)
 {
-    return activity->kind >= ACTIVITY_LOAD && activity->kind <= ACTIVITY_OPERATION;
+    return kind_of(activity)->class == REQUEST;
 }
 
 bool activity_can_be_quarantined(const struct activity *activity)
 {
     if (activity->kind == ACTIVITY_STATEMENT || activity->kind == ACTIVITY_OPERATION)
         return activity->action[0] != '\0';
-    return activity->kind >= ACTIVITY_FLUSH && activity->kind <= ACTIVITY_COMMAND;
+    return kind_of(activity)->class != ESSENTIAL;
 }
 
 bool activity_is_same_work(const struct activity *a, const struct activity *b)
@@ -126,8 +136,7 @@ void activity_describe(const struct activity *activity, char text[ACTIVITY_TEXT_
     if (is_request && activity->action[0] != '\0')
         append(text, "%s", activity->action);
     else
-        append(text, "%s",
-               kind_names[activity->kind < ACTIVITY_KINDS ? activity->kind : ACTIVITY_NONE]);
+        append(text, "%s", kind_of(activity)->name);
     if (activity->object[0] != '\0')
         append(text, " %s%s%s%s", is_request || activity_is_of_tablet(activity) ? "on " : "",
                activity->db, activity->db[0] != '\0' ? "." : "", activity->object);
@@ -159,15 +168,16 @@ static struct watch watches[WATCHES_MAX];
 static struct activity_suspect suspects[ACTIVITY_SUSPECTS_MAX];
 static uint32_t suspect_count;
 
-/* Returns the position of the work in the list, or `count`. Actions count apart, because the probes of a
- * job, for example, finish even if no batch ever does. */
+/* Returns the position of the work in the list, or `count`. Tablets and actions count apart: a small tablet
+ * finishes even if its large sibling never does, and so do the probes of a job. */
 static uint32_t find_work(const struct activity_suspect *list, uint32_t count,
                           const struct activity *work)
 {
     uint32_t i = 0;
 
-    while (i < count && !(activity_is_same_work(&list[i].work, work) &&
-                          strcmp(list[i].work.action, work->action) == 0))
+    while (i < count &&
+           !(activity_is_same_work(&list[i].work, work) && list[i].work.tablet == work->tablet &&
+             strcmp(list[i].work.action, work->action) == 0))
         i++;
     return i;
 }

@@ -15,7 +15,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The values are stored and sent between nodes, so they must not change. */
+/* The user of the cluster's own loads, for the archive and for rebucketing. It cannot log in. */
+#define SYSTEM_USER "__tidegate"
+
+/* The values are stored and sent between nodes, so they must not change. A new kind goes last, and
+ * needs a row in the tables of activity.c and quarantine_source.c. */
 enum activity_kind {
     ACTIVITY_NONE = 0,
     /* The background work of a tablet. */
@@ -54,7 +58,7 @@ enum {
     ACTIVITY_SUSPECTS_MAX = 16
 };
 
-/* A value that refers to nothing. What is unknown or does not apply is 0 or "". */
+/* A value without pointers. What is unknown or does not apply is 0 or "". */
 struct activity {
     uint32_t kind;  /* enum activity_kind, or a higher value from a newer node */
     uint32_t watch; /* private: its place among the running activities of this process */

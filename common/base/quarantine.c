@@ -93,6 +93,8 @@ static bool covers(const struct quarantine_entry *entry, const struct activity *
         return false;
     if (activity_is_of_tablet(work))
         return pattern->table == 0 || pattern->table == work->table;
+    if (pattern->user[0] == '\0' && strcmp(work->user, SYSTEM_USER) == 0)
+        return false; /* an operator who stops the users' loads does not mean the archive's */
     return name_matches(pattern->user, work->user) && name_matches(pattern->db, work->db) &&
            name_matches(pattern->object, work->object);
 }
@@ -151,17 +153,30 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct quarantine installed;
 static atomic_bool has_entries;
 
-void quarantine_install(const struct quarantine_entry *entries, uint32_t count)
+static bool is_installed(const struct quarantine_entry *entry)
 {
-    pthread_mutex_lock(&lock);
-    installed.count = 0;
-    for (uint32_t i = 0; i < count; i++)
-        quarantine_add(&installed, &entries[i]);
-    atomic_store(&has_entries, installed.count > 0);
-    pthread_mutex_unlock(&lock);
+    for (uint32_t i = 0; i < installed.count; i++)
+        if (installed.entries[i].cause == entry->cause &&
+            activity_is_same_work(&installed.entries[i].work, &entry->work))
+            return true;
+    return false;
 }
 
-bool quarantine_holds(const struct activity *work)
+uint32_t quarantine_install(const struct quarantine_entry *entries, uint32_t count, bool keeps_old)
+{
+    pthread_mutex_lock(&lock);
+    if (!keeps_old)
+        installed.count = 0;
+    for (uint32_t i = 0; i < count; i++)
+        if (!is_installed(&entries[i]))
+            quarantine_add(&installed, &entries[i]);
+    const uint32_t length = installed.count;
+    atomic_store(&has_entries, length > 0);
+    pthread_mutex_unlock(&lock);
+    return length;
+}
+
+bool quarantine_covers(const struct activity *work)
 {
     if (!atomic_load(&has_entries))
         return false;

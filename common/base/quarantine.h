@@ -7,7 +7,8 @@
  * responses. Code that starts work looks it up first, and uses the wait or refusal that it has anyway.
  *
  * A quarantine only keeps work from starting. It deletes nothing, and changes no result. The list is
- * not stored: it follows from the reports, so a new leader arrives at the same one. */
+ * not stored: it follows from the reports, so a new leader arrives at the same one once all nodes have
+ * reported. Until then the participants keep their old entries. */
 #ifndef TG_COMMON_BASE_QUARANTINE_H
 #define TG_COMMON_BASE_QUARANTINE_H
 
@@ -89,9 +90,9 @@ int quarantine_check(const struct quarantine *list, const struct activity *reque
 
 /* ---- the list of a participant's process; thread-safe, and one atomic load while it is empty ---- */
 
-/* Replaces the list, which starts empty. */
-void quarantine_install(const struct quarantine_entry *entries, uint32_t count);
-bool quarantine_holds(const struct activity *work);
+/* Replaces the list, which starts empty; or with `keeps_old`, adds to it. Returns its new length. */
+uint32_t quarantine_install(const struct quarantine_entry *entries, uint32_t count, bool keeps_old);
+bool quarantine_covers(const struct activity *work);
 /* Like quarantine_check. */
 int quarantine_admit(const struct activity *request, struct tg_errmsg *msg);
 

@@ -38,11 +38,14 @@ static void http_exchange_log(struct http_exchange *exchange)
     struct access_entry *access = &exchange->access;
 
     if (access->status >= 400)
-        access_entry_fail(access, access->status == 403 ? CAUSE_NO_PRIVILEGE : 0);
+        access_entry_fail(access,
+                          access->status == 403 && !access->is_relayed ? CAUSE_NO_PRIVILEGE : 0);
     else if (!exchange->response_done)
         access->outcome = "INTERRUPTED";
     else if (access->status >= 300)
         access->outcome = "REDIRECTED";
+    else if (access->is_relayed && access->outcome == NULL)
+        access->outcome = "RELAYED"; /* the body may report a failure */
     access_log_write(access);
 }
 

@@ -437,7 +437,7 @@ void http_relay_start(struct http_pool *pool, struct http_exchange *exchange,
     relay->pool = pool;
     relay->exchange = exchange;
     relay->options = *options;
-    http_exchange_access(exchange)->outcome = "RELAYED"; /* the body may report a failure */
+    http_exchange_access(exchange)->is_relayed = true;
     relay->hook = (struct loop_turn_hook){.run = on_turn, .data = relay};
     relay->check = loop_timer_open(relay->loop, check_server, relay);
     loop_timer_start(relay->check, CHECK_INTERVAL_MS, CHECK_INTERVAL_MS);

@@ -27,10 +27,10 @@ enum {
 struct access_entry {
     const char *port;   /* "http", "mysql", "thrift", or "rpc" for a statement from a coordinator */
     const char *method; /* of HTTP */
-    const char
-        *action; /* a route's pattern or a statement's keywords; never text from the client */
-    int status;  /* of HTTP, or 0 */
-    int cause;   /* of the failure (base/err.h), or 0 */
+    const char *action; /* a route's pattern or a statement's keywords, never a client's text */
+    int status;         /* of HTTP, or 0 */
+    bool is_relayed;    /* to another node, which knows and logs the outcome */
+    int cause;          /* of the failure (base/err.h), or 0 */
     const char *outcome; /* a word for an outcome without a cause; NULL means "OK" */
     char user[ACCESS_NAME_BYTES];
     char peer[ACCESS_NAME_BYTES];     /* the client's IP address */

@@ -4,11 +4,11 @@
 #ifndef TG_COMMON_PROTO_MSG_ARCHIVE_H
 #define TG_COMMON_PROTO_MSG_ARCHIVE_H
 
+#include "common/base/activity.h"
 #include "common/proto/message.h"
 #include "common/types/ids.h"
 
-#define SYSTEM_DB     "__tidegate"
-#define SYSTEM_USER   "__tidegate" /* the only user that may load into it; it cannot log in */
+#define SYSTEM_DB     "__tidegate" /* only SYSTEM_USER may load into it */
 #define ARCHIVE_TABLE "archive"
 
 enum {

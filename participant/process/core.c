@@ -147,10 +147,12 @@ static void expire_error_logs(struct participant_core *core)
 static void observe_quarantine(struct participant_core *core,
                                const struct msg_heartbeat_reply *reply)
 {
-    quarantine_install(reply->quarantine, reply->quarantine_count);
-    if (reply->quarantine_count != core->quarantine_count)
-        log_info("quarantine", "observed entries=%u", reply->quarantine_count);
-    core->quarantine_count = reply->quarantine_count;
+    const uint32_t count = quarantine_install(reply->quarantine, reply->quarantine_count,
+                                              reply->is_quarantine_partial);
+
+    if (count != core->quarantine_count)
+        log_info("quarantine", "observed entries=%u", count);
+    core->quarantine_count = count;
 }
 
 static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)

@@ -61,7 +61,7 @@ struct participant_core {
     bool is_saving_known;
     struct loop_work remove_error_logs;
     bool is_removing_error_logs;
-    uint32_t quarantine_count; /* in the last heartbeat response */
+    uint32_t quarantine_count; /* after the last heartbeat response */
     struct peer_clients *peers;
     struct peer_monitor monitor;
     struct registration *registration;

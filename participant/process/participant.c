@@ -170,7 +170,7 @@ static void quarantine_own_crashes(const struct crash_history *history)
         if (crash->is_dismissed == 0 && crash_is_recent(crash, history->read_us, &age_ms))
             crash_tally_add(&tally, &crash->activity, age_ms);
     quarantine_add_crashes(&list, &tally);
-    quarantine_install(list.entries, list.count);
+    quarantine_install(list.entries, list.count, false);
 }
 
 static bool is_stalled(void *watchdog)

@@ -746,8 +746,11 @@ static struct read_work *start(struct read_service *service, const struct read_r
                                .pinned = pinned,
                                .poll_deadline_ms = loop_now_ms(service->loop) + request->wait_ms,
                                .item = {.run = execute, .data = work, .user = sink->user}};
+    /* Loads and commits depend on the reads of the archive, which have no user. */
     work->item.activity =
-        activity_of_user(ACTIVITY_READ, sink->user_name, request->db, request->table);
+        sink->user_name != NULL
+            ? activity_of_user(ACTIVITY_READ, sink->user_name, request->db, request->table)
+            : activity_of_node(ACTIVITY_RPC, "read of the archive");
     msg_read_point_reply_init(&work->point);
     resolve(work);
     return work;

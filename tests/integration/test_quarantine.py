@@ -6,7 +6,9 @@ import itertools
 import json
 import re
 import signal
+import struct
 import threading
+import time
 from pathlib import Path
 
 import pytest
@@ -18,6 +20,9 @@ from test_crash_status import FLUSH_AT_ONCE, problem, wait_entry
 pytestmark = pytest.mark.unsanitized  # the harness fails a test after a sanitizer's report
 
 DEATHS_MAX = 3
+ACTIVITY_READ = 11
+# The count, and the kind and the deaths of the first entry; see common/base/running_work.c.
+RUNNING_FILE = struct.Struct("<48xQI332xI")
 LARGE_BODY = "".join(f"{k}\t1\n" for k in range(50000))
 
 
@@ -117,7 +122,7 @@ def table_id(c, name):
 
 @pytest.mark.long
 def test_flush(cluster):
-    c = start(cluster, participant=FLUSH_AT_ONCE)
+    c = start(cluster, 3, participant=FLUSH_AT_ONCE)
     bug = Bug(c, f"compact.before_flush@{table_id(c, 't')}")
     rows = "".join(f"{k}\t1\n" for k in range(20))
     with contextlib.suppress(*tide.NETWORK_ERRORS):
@@ -127,6 +132,9 @@ def test_flush(cluster):
     bug.check_contained(lambda: c.load_ok("t", "20\t1\n"))
     assert keys_of(c, "t") == list(range(21))
     assert c.leader().metric("tidegate_quarantined_work") == 1
+    c.make_leader(c.follower())  # which has no reports at first
+    c.wait_online(3)
+    bug.check_contained()
 
     bug.fix_and_restart()
     node = c.participants[0]
@@ -142,6 +150,7 @@ def test_query(cluster, kind):
     c.sql("CREATE USER second IDENTIFIED BY 'pw'")
     c.sql("GRANT SELECT_PRIV ON d.t TO second")
     bug = Bug(c, "read.state_taken@t")
+    rows = "[[2]]" if kind == "SELECT" else '{"k":2,"v":1}'
 
     def query(**auth):
         if kind == "SELECT":
@@ -153,10 +162,11 @@ def test_query(cluster, kind):
 
     assert bug.wait_quarantined(f"{kind} on d.t for user root", query)["table"] == "t"
     bug.check_contained(is_refused)
+    assert not any("access denied" in node.log() for node in c.nodes())
     bug.fix()
-    assert "is quarantined" not in query(auth=tide.basic_auth("second", "pw"))
+    assert rows in query(auth=tide.basic_auth("second", "pw"))
     bug.fix_and_restart()
-    assert "is quarantined" not in query() and keys_of(c, "t") == [1, 2]
+    assert rows in query() and keys_of(c, "t") == [1, 2]
 
 
 @pytest.mark.long
@@ -229,8 +239,8 @@ def test_daemon(cluster, coordinators):
 # ---- deaths without a crash report ----
 
 
-def end_during_a_read(c, number):
-    """Sends the signal once the participant has recorded that a read of table t is running."""
+def end_during_a_read(c, number, deaths):
+    """Sends the signal once the participant has recorded a read that ran at so many deaths."""
     node = c.participants[0]
 
     def read():
@@ -239,7 +249,9 @@ def end_during_a_read(c, number):
 
     def is_recorded():
         content = Path(node.data, "running").read_bytes()
-        return content[48] > 0 and b"root\0" in content  # see struct content
+        if len(content) < RUNNING_FILE.size:
+            return False
+        return RUNNING_FILE.unpack_from(content) == (1, ACTIVITY_READ, deaths)
 
     reader = threading.Thread(target=read)
     with node.hold("read.state_taken@t") as point:
@@ -259,14 +271,15 @@ def test_work_that_was_running_at_three_kills_in_a_row(cluster):
     node = c.participants[0]
     c.load_ok("t", "1\t1\n")
 
-    for number in signal.SIGKILL, signal.SIGKILL, signal.SIGSEGV, signal.SIGSEGV:
-        end_during_a_read(c, number)
-    for _ in range(2):
-        end_during_a_read(c, signal.SIGKILL)
+    for deaths, number in enumerate([signal.SIGKILL, signal.SIGKILL, signal.SIGSEGV]):
+        end_during_a_read(c, number, deaths)
+    end_during_a_read(c, signal.SIGSEGV, 0)  # neither signal from outside blames the read
+    for deaths in range(2):
+        end_during_a_read(c, signal.SIGKILL, deaths)
     assert node.get("/api/d/t/_scan").status == 200
-    for _ in range(3):
+    for deaths in range(3):
         assert not problem(c, "work_quarantined")
-        end_during_a_read(c, signal.SIGKILL)
+        end_during_a_read(c, signal.SIGKILL, deaths)
 
     entry = wait_entry(c, "work_quarantined", "read on d.t for user root")
     assert "after participant 1 died 3 times while it ran" in entry["detail"]
@@ -281,17 +294,19 @@ def test_work_that_was_running_at_three_kills_in_a_row(cluster):
 
 
 def test_option(cluster):
-    items = "flush:d.t, scrub:d.missing, statement:d.t@root, load@etl, operation:d.other, command:HOLD_EXPIRE"
+    items = (
+        "flush:d.t, scrub:d.missing, statement:d.t@root, load@etl, operation:d.kept, read:d.gone"
+    )
     c = start(
         cluster,
         1,
         1,
-        coordinator=[f"quarantine={items}", "clean_interval_ms=50"],
+        coordinator=[f"quarantine={items}"],
         participant=FLUSH_AT_ONCE,
     )
     node = c.participants[0]
     assert "there is no such table" in wait_entry(c, "work_quarantined", "scrub.*")["detail"]
-    wait_entry(c, "work_quarantined", "command HOLD_EXPIRE")
+    assert "there is no such table" in wait_entry(c, "work_quarantined", "read.*")["detail"]
     c.sql("CREATE USER etl IDENTIFIED BY 'pw'")
     c.sql("GRANT LOAD_PRIV ON d.* TO etl")
 
@@ -301,7 +316,8 @@ def test_option(cluster):
 
     tide.wait_until("it is refused", lambda: "by the option quarantine" in load_as_etl())
     assert "SELECT on d.t for user root is quarantined by the option" in select(c)
-    assert "is quarantined" in str(c.sql("SHOW CREATE TABLE d.other", fails=True))
+    for statement in "SHOW CREATE TABLE d.kept", "DROP TABLE IF EXISTS d.kept":
+        assert "on d.kept for user root is quarantined" in c.sql(statement, fails=True)
     c.sql("SHOW CREATE TABLE d.t")
 
     Bug(c, f"compact.before_flush@{table_id(c, 't')}")
@@ -314,6 +330,31 @@ def test_option(cluster):
         "the other is flushed", lambda: node.metric("tidegate_compaction_flushes_total")
     )
     assert c.scan("t") and node.alive()
+
+
+@pytest.mark.long
+def test_rejected_command_of_a_daemon_waits(cluster):
+    """Follows "A log entry stops the coordinators" in the runbook."""
+    c = start(cluster, 1, 1, coordinator=["clean_interval_ms=50"])
+    node = c.coordinators[0]
+    c.load_ok("t", "1\t1\n")
+    Bug(c, "hold.before_expiry")
+    assert tide.request(c.address(), "POST", "/api/d/t/_hold?name=h&ttl=1").status == 200
+    node.wait_exit()
+    index = re.search(r"crashed while applying log index (\d+)", node.log())[1]
+
+    def offline(*args):
+        return tide.run("tidegate-coordinator", "--config", node.conf, *args, env=c.env)
+
+    shown = offline("--show-entry", index)
+    assert "HOLD_EXPIRE" in shown and "quarantine = command:NAME" in shown, shown
+    offline("--reject-entry", re.search(r"--reject-entry (\S+)", shown)[1])
+    node.set_option("quarantine", "command:HOLD_EXPIRE")
+    node.start()
+    c.load_eventually("t", "2\t1\n", {"label": "after"})
+    time.sleep(1.5)  # the hold is due again, and nothing must happen
+    wait_entry(c, "work_quarantined", "command HOLD_EXPIRE")
+    assert keys_of(c, "t") == [1, 2]
 
 
 @pytest.mark.parametrize(

@@ -40,6 +40,7 @@ HOLD_POINTS = [
     "clone.before_read",
     "compact.before_flush",
     "gc.tablet_extents_deleted",
+    "hold.before_expiry",
     "job.before_plan",
     "read.inputs_opened",
     "read.state_taken",

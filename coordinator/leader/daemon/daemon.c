@@ -155,6 +155,11 @@ static void on_applied(struct consensus_request *request, int err,
     free(call);
 }
 
+bool daemon_may_propose(const struct daemon *daemon, enum command_type type)
+{
+    return !is_quarantined(daemon, ACTIVITY_COMMAND, command_type_name(type));
+}
+
 void daemon_propose(struct daemon *daemon, const struct command *command, daemon_applied *done,
                     struct slice arg)
 {
@@ -162,7 +167,7 @@ void daemon_propose(struct daemon *daemon, const struct command *command, daemon
 
     call->applied = done;
     call->request = (struct consensus_request){.done = on_applied, .data = call};
-    call->is_refused = is_quarantined(daemon, ACTIVITY_COMMAND, command_type_name(command->type));
+    call->is_refused = !daemon_may_propose(daemon, command->type);
     /* A read barrier writes nothing, and completes later, as the caller expects. */
     if (call->is_refused)
         consensus_read_barrier(daemon->context->consensus, &call->request);

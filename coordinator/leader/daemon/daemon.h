@@ -110,6 +110,9 @@ void daemon_after_batch(struct daemon *daemon);
 #define DAEMON_ARG(value) slice_of(&(value), sizeof(value))
 #define DAEMON_NO_ARG     slice_of(NULL, 0)
 
+/* Whether daemon_propose would propose a command of this type, and not refuse it. */
+bool daemon_may_propose(const struct daemon *daemon, enum command_type type);
+
 /* err and result are those of a consensus_request. */
 typedef void daemon_applied(struct daemon *daemon, const void *arg, int err,
                             const struct apply_result *result);

@@ -147,18 +147,20 @@ int quarantine_option_parse(const char *text, const struct daemon_type *const *d
 
 /* ---- the list ---- */
 
-/* A participant knows the table of a tablet only by its id. */
+/* Adds the id of the item's table, by which a participant knows the table of a tablet. */
 static void add_option_item(struct quarantine *list, const struct state *state,
                             const struct activity *item)
 {
     struct quarantine_entry entry = {.work = *item, .cause = QUARANTINE_BY_OPTION};
+    const struct database *db = catalog_database(&state->catalog, item->db);
+    const struct table *table = db != NULL ? catalog_table(db, item->object) : NULL;
+    const bool names_view =
+        activity_is_request(item) && db != NULL && catalog_has_name(db, item->object);
 
-    if (activity_is_of_tablet(item) && item->db[0] != '\0') {
-        const struct database *db = catalog_database(&state->catalog, item->db);
-        const struct table *table = db != NULL ? catalog_table(db, item->object) : NULL;
-
-        entry.work.table = table != NULL ? table->id : QUARANTINE_UNKNOWN_TABLE;
-    }
+    if (table != NULL)
+        entry.work.table = table->id;
+    else if (item->db[0] != '\0' && !names_view)
+        entry.work.table = QUARANTINE_UNKNOWN_TABLE;
     quarantine_add(list, &entry);
 }
 
@@ -250,7 +252,13 @@ void quarantine_source_share(const struct quarantine_source *source, node_id nod
                              struct msg_heartbeat_reply *reply)
 {
     const struct quarantine *list = &source->list;
+    const struct daemon_context *context = source->context;
+    const struct health *health = context->health;
+    const bool is_new_leader =
+        clock_monotonic_ms(context->clock) - health->since_ms < health->lease_ms;
 
+    reply->is_quarantine_partial =
+        is_new_leader && health->count < consensus_state(context->consensus)->participants.count;
     if (list->count == 0)
         return;
     reply->quarantine = tg_must_calloc(list->count, sizeof *reply->quarantine);

@@ -521,8 +521,8 @@ static bool lacks_target(const struct job_view *view, struct job_planner *planne
     return false;
 }
 
-/* Whether the job's tasks are quarantined. A job that has crashed participants fails, so that its user learns
- * of it. One that was only running when they died may be innocent, and waits. */
+/* Whether the job's tasks are quarantined. A job that has crashed participants pauses if it can, so that
+ * its user learns of it. One that was only running when they died may be innocent, and waits. */
 static bool is_quarantined(const struct job_view *view, struct job_planner *planner)
 {
     const struct job *job = job_of(view, planner);
@@ -532,7 +532,8 @@ static bool is_quarantined(const struct job_view *view, struct job_planner *plan
 
     if (entry == NULL)
         return false;
-    if (entry->cause == QUARANTINE_BY_CRASHES && job->state == JOB_RUNNING) {
+    const bool can_pause = job->state == JOB_RUNNING && job->kind != BROKER_LOAD;
+    if (entry->cause == QUARANTINE_BY_CRASHES && can_pause) {
         job_give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
                     "its tasks have crashed participants %" PRIu32 " times; before you run it "
                     "again, see docs/operate/runbook.md#a-node-keeps-crashing",

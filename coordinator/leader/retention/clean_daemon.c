@@ -72,6 +72,8 @@ static void propose(void *data, const struct command *command)
     const bool partitions =
         command->type == COMMAND_PARTITION_ADD || command->type == COMMAND_PARTITION_DROP;
 
+    if (!daemon_may_propose(&d->base, command->type))
+        return; /* the steps of other tables go on */
     if (command->type == COMMAND_ACTION_END)
         reset_action_work(d, &command->action);
     if (command->type == COMMAND_HOLD_EXPIRE && !hold_is_for_scans(command->keep.name))

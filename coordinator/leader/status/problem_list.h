@@ -91,8 +91,8 @@ PROBLEM(clock_behind_log, CRITICAL, 0, "TidegateClockBehindLog",
     "Check the clocks of the coordinators, and correct them if they are wrong. If they are right, wait for as long as the metric tidegate_clock_behind_seconds says, or move to a new cluster with a backup. Do not set the clocks ahead.",
     "runbook.md#the-clock-was-wrong")
 PROBLEM(work_quarantined, CRITICAL, 0, "TidegateWorkQuarantined",
-    "This work does not run, because nodes kept dying while it ran, or because the option quarantine names it. Each entry says what suffers. Nothing is deleted, and other work goes on.",
-    "Report the crash. The work is tried again after the time shown. To end its quarantine earlier, restart the nodes that it crashed, one at a time and with SIGTERM; or remove it from the option on all coordinators.",
+    "This work does not run, because nodes kept dying while it ran, or because the option quarantine names it. Each entry says what suffers. Nothing is deleted.",
+    "If an entry shows a time, the work is tried again then; report its crash. To end that quarantine earlier, restart the nodes that died, one at a time and with SIGTERM. Remove any other entry from the option on all coordinators.",
     "runbook.md#a-node-keeps-crashing")
 PROBLEM(coordinator_diverged, CRITICAL, 0, "TidegateCoordinatorsDiffer",
     "The state of these coordinators differs from that of the others, because of a bug or faulty memory, or because coordinators were started from old copies of their directories. If one of them leads, tables, labels and grants may change, and loads may store wrong values.",
@@ -175,7 +175,7 @@ PROBLEM(replicas_differed, WARNING, ALARM_MISMATCH, "TidegateReplicasDiffer",
     "Keep the logs. Those of this coordinator name the tablet and the participants.",
     "runbook.md#replicas-differ")
 PROBLEM(recent_crashes, WARNING, 0, "TidegateNodeCrashed",
-    "These nodes crashed in the last six hours. Each entry names the work that was running; if the same work appears several times, it is quarantined, unless the cluster cannot do without it.",
+    "These nodes crashed in the last six hours. Each entry names the work that was running.",
     "Save the lines with `ERROR crash` from the nodes' logs, and report them.",
     "runbook.md#a-node-keeps-crashing")
 PROBLEM(work_stalled, WARNING, 0, "TidegateWorkStalled",

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/failpoint.h"
 #include "common/base/invariant.h"
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/instants.h"
@@ -193,6 +194,7 @@ int apply_hold_expire(struct state *state, const struct command_keep *command,
     struct hold *hold = hold_find(&table->retention, command->name);
     if (hold == NULL || hold->expires_ms > state->elapsed_ms)
         return tg_fail(&result->msg, TG_STALE, "hold \"%s\" was renewed or dropped", command->name);
+    FAILPOINT("hold.before_expiry");
     if (!hold_is_for_scans(hold->name))
         record_instant(state, table, INSTANT_CLEAN, hold->version, hold->name, "hold expired");
     REMOVE(table->retention.holds, table->retention.hold_count, hold);

@@ -129,18 +129,6 @@ static int bind_sql(struct op_call *call, const struct statement_form *form, str
     return err != 0 ? err : op_authorize(call, op->need, call->db, call->table, msg);
 }
 
-/* Names the call's work, and fails if that is quarantined. Work without an action never is. */
-static int admit(struct op_call *call, const char *action, struct tg_errmsg *msg)
-{
-    const char *db =
-        call->table[0] != '\0' ? call->db : NULL; /* or it may be the session's default */
-
-    call->activity = activity_with_action(
-        activity_of_user(ACTIVITY_OPERATION, call->user, db, call->table), action);
-    activity_replace(call->activity);
-    return quarantine_check(call->context.quarantine, &call->activity, msg);
-}
-
 /* Returns NULL for what must always work: the status, logins, aborts, and asking for the outcome of a load. */
 static const char *action_of(enum query_kind kind)
 {
@@ -162,6 +150,17 @@ static const char *action_of(enum query_kind kind)
     }
 }
 
+/* Returns NULL for the statements that end a job, which an operator needs most when nodes crash. */
+static const char *action_of_statement(const char *keywords)
+{
+    static const char *const ends_job[] = {"CANCEL ", "PAUSE ", "STOP "};
+
+    for (size_t i = 0; keywords != NULL && i < sizeof ends_job / sizeof ends_job[0]; i++)
+        if (strncmp(keywords, ends_job[i], strlen(ends_job[i])) == 0)
+            return NULL;
+    return keywords;
+}
+
 static int start_statement(struct op_call *call, struct tg_errmsg *msg)
 {
     struct session_statement statement;
@@ -174,9 +173,10 @@ static int start_statement(struct op_call *call, struct tg_errmsg *msg)
         const enum query_kind kind = statement.form.op->kind;
 
         if ((err = bind_sql(call, &statement.form, msg)) == 0 &&
-            (err = admit(call, action_of(kind), msg)) == 0)
+            (err = op_admit(call, action_of(kind), msg)) == 0)
             start_handler(call, kind);
-    } else if (err != TG_NOMEM && (err = admit(call, statement.form.keywords, msg)) == 0) {
+    } else if (err != TG_NOMEM &&
+               (err = op_admit(call, action_of_statement(statement.form.keywords), msg)) == 0) {
         err = op_run_statement(call, msg); /* it refuses the statements that need a connection */
     }
     return err;
@@ -186,7 +186,7 @@ static int start(struct op_call *call, const struct msg_query *message, struct t
 {
     const enum query_kind kind = message->kind;
     const struct operation *op = operation_of_kind(kind);
-    int err = admit(call, action_of(kind), msg);
+    int err = op_admit(call, action_of(kind), msg);
 
     if (err != 0)
         return err;

@@ -308,6 +308,17 @@ int op_check_truncation(const struct op_call *call, uint64_t rows, const char *n
     return 0;
 }
 
+int op_admit(struct op_call *call, const char *action, struct tg_errmsg *msg)
+{
+    const char *db =
+        call->table[0] != '\0' ? call->db : NULL; /* or it may be the session's default */
+
+    call->activity = activity_with_action(
+        activity_of_user(ACTIVITY_OPERATION, call->user, db, call->table), action);
+    activity_replace(call->activity);
+    return quarantine_check(call->context.quarantine, &call->activity, msg);
+}
+
 static int run_step(struct op_call *call, op_step *step, struct tg_errmsg *msg)
 {
     int err;
@@ -426,6 +437,14 @@ static bool continue_output(void *data, int err)
     return false;
 }
 
+static bool on_turn(void *call, int err)
+{
+    bool continues;
+
+    IN_ACTIVITY(((struct op_call *)call)->activity, continues = continue_output(call, err));
+    return continues;
+}
+
 void op_finish(struct op_call *call)
 {
     while (continue_output(call, 0)) {
@@ -434,8 +453,7 @@ void op_finish(struct op_call *call)
         /* It starts over when its turn comes, so that it holds nothing while it waits. */
         drop_progress(call->progress);
         call->progress = NULL;
-        const int err =
-            op_workers_take_turns(call->context.workers, call->user, continue_output, call);
+        const int err = op_workers_take_turns(call->context.workers, call->user, on_turn, call);
         if (err != 0)
             op_fail(call, err,
                     TG_ERRMSG(err == TG_BUSY ? "too many listings are waiting; retry later" : ""));

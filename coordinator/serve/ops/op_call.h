@@ -183,6 +183,10 @@ int op_record_time_zone(struct op_call *call, struct tg_errmsg *msg);
 int op_begin_growth(struct op_call *call, struct tg_errmsg *msg);
 void op_end_growth(struct op_call *call);
 
+/* Names the call's activity after its user, its table and `action`, and fails if that is quarantined. With an
+ * action that is NULL or empty, it never is. */
+int op_admit(struct op_call *call, const char *action, struct tg_errmsg *msg);
+
 /* users_check() for the call's user. Adds the table to the call's access entry. The routes check their own
  * needs before they send a query. */
 int op_authorize(const struct op_call *call, uint32_t need, const char *db, const char *table,

@@ -438,6 +438,8 @@ static int execute(struct op_call *call, struct tg_errmsg *msg)
     int err = authorize(call, msg);
     const struct statement_handler *handler = &handlers[call->stmt.kind];
 
+    if (err == 0) /* its table is known now */
+        err = op_admit(call, call->activity.action, msg);
     call->is_change = handler->list == NULL && call->stmt.kind != STATEMENT_SHOW_TRANSACTION;
     if (err != 0 || (call->is_change && (err = op_begin_change(call, msg)) != 0))
         return err;

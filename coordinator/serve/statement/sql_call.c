@@ -808,8 +808,11 @@ static void on_started(struct loop_call *step)
 
     if (finish_if_stopped(call))
         return;
-    int err = session_statement_parse(
-        call->long_text.len > 0 ? call->long_text : buf_slice(&call->open.text), &statement, &msg);
+    const struct slice text =
+        call->long_text.len > 0 ? call->long_text : buf_slice(&call->open.text);
+    int err;
+    IN_ACTIVITY(activity_of_user(ACTIVITY_STATEMENT, call->open.session.user, NULL, NULL),
+                err = session_statement_parse(text, &statement, &msg));
     buf_close(&statement.select);
     call->form = statement.form;
     call->filter = statement.filter;

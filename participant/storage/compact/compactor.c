@@ -185,7 +185,7 @@ static bool is_quarantined(const struct tablet_work *tablet, enum activity_kind 
 {
     const struct activity work = activity_of_tablet(kind, tablet->table, tablet->id);
 
-    return quarantine_holds(&work);
+    return quarantine_covers(&work);
 }
 
 static void record_result(struct compactor *c, struct tablet_work *tablet, enum work_kind kind,
@@ -261,7 +261,7 @@ static bool commit_flushes(struct compactor *c, struct compaction *works, uint32
         ACTIVITY_FLUSH, count > 0 ? works->state.table : 0, count == 1 ? works->state.tablet : 0);
     bool more = false;
 
-    RUN_ACTIVITY(commit, compaction_commit_flushes(works, count));
+    RUN_ACTIVITY(activity_with_action(commit, "commit"), compaction_commit_flushes(works, count));
     pthread_mutex_lock(&c->lock);
     for (struct compaction *work = works; work < works + count; work++) {
         struct tablet_work *tablet = compactor_tablet(c, work->state.tablet);
@@ -318,7 +318,7 @@ static void collect_garbage(struct compactor *c)
 
     if (clock_monotonic_ms(c->options.clock) < c->collect_at_ms ||
         tablet_set_run_stats(c->options.tablets).garbage_parts == 0 ||
-        quarantine_holds(&collection))
+        quarantine_covers(&collection))
         return;
     pthread_mutex_unlock(&c->lock);
     int err;

@@ -137,7 +137,7 @@ static uint64_t run_round(void *data)
         const struct activity work =
             tablet_set_activity(x->build.tablets, ACTIVITY_INDEX, tablet->id);
 
-        if (now_ms >= tablet->retry_at_ms && !quarantine_holds(&work))
+        if (now_ms >= tablet->retry_at_ms && !quarantine_covers(&work))
             visit(x, tablet, &work);
         next = tablet->hh.next;
         if (tablet_set_last(x->build.tablets, tablet->id) == 0)

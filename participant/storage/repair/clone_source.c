@@ -476,9 +476,10 @@ void clone_source_serve(struct clone_source *source, node_id node, uint16_t type
                           .done = done,
                           .data = data};
     int err = record_decode(message_find(type)->request, header, &r->ref);
-    if (err == 0)
+    if (err == 0) {
         r->work.activity = tablet_set_activity(source->tablets, ACTIVITY_CLONE, r->ref.tablet);
-    err = r->ref.source == node ? thread_pool_submit(source->pool, &r->work) : TG_FENCED;
+        err = r->ref.source == node ? thread_pool_submit(source->pool, &r->work) : TG_FENCED;
+    }
     if (err != 0)
         finish(r, err);
 }

@@ -132,7 +132,7 @@ static struct work *add_work(struct cloner *cloner, const struct msg_clone *mess
     /* The leader holds back the clones of a table. If pages with several tables have crashed nodes, each
      * tablet is cloned alone, so that a further crash names its table. */
     const struct activity shared_page = activity_of_tablet(ACTIVITY_CLONE, 0, 0);
-    if (!clone_tablet_can_share(message) || quarantine_holds(&shared_page) ||
+    if (!clone_tablet_can_share(message) || quarantine_covers(&shared_page) ||
         corruption_list_find(cloner->options.corruption, message->tablet) != 0)
         work->clone.stage = CLONE_ALONE;
     HASH_ADD(hh, cloner->works, tablet, sizeof work->tablet, work);
@@ -537,7 +537,7 @@ static uint64_t on_idle(void *data)
         tablet_set_activity(cloner->options.tablets, ACTIVITY_SCRUB, suspect);
     bool is_checked = true; /* after a quarantine, the scrubber checks the tablet */
 
-    if (!quarantine_holds(&work))
+    if (!quarantine_covers(&work))
         RUN_ACTIVITY(work, is_checked = check_suspect(cloner, suspect));
     return is_checked ? 0 : CLONER_IDLE_MS;
 }

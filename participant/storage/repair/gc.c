@@ -56,7 +56,7 @@ static void run_drop(void *data)
                                      ? tablet_set_activity(gc->tablets, ACTIVITY_GC, drop->id)
                                      : activity_of_tablet(ACTIVITY_GC, 0, 0);
 
-    if (!atomic_load(&gc->closing) && !quarantine_holds(&work))
+    if (!atomic_load(&gc->closing) && !quarantine_covers(&work))
         RUN_ACTIVITY(work, do_drop(gc, drop));
     pthread_mutex_lock(&gc->lock);
     HASH_DEL(gc->pending[drop->tablet], drop);

@@ -135,7 +135,7 @@ static void scrub_after(struct scrubber *scrubber, tablet_id tablet)
             tablet_set_activity(scrubber->options.tablets, ACTIVITY_SCRUB, tablet);
         const bool awaits_repair = corruption_list_find(scrubber->options.corruption, tablet) != 0;
 
-        if (!awaits_repair && !quarantine_holds(&work))
+        if (!awaits_repair && !quarantine_covers(&work))
             RUN_ACTIVITY(work, scrub_tablet(scrubber, tablet));
     }
     /* Blocks that a sweep had to leave, because a clone held their tablet. */

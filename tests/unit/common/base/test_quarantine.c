@@ -17,7 +17,7 @@ static int reset(void **state)
 {
     (void)state;
     tally.count = list.count = 0;
-    quarantine_install(NULL, 0);
+    quarantine_install(NULL, 0, false);
     activity_set_suspects(NULL, 0);
     return 0;
 }
@@ -152,7 +152,7 @@ static void test_only_finishing_clears_a_suspect(void **state)
     IN_ACTIVITY(suspect.work, (void)0); /* a step */
     RUN_ACTIVITY(other, expect_running(1, 0));
     quarantine_add_suspect(&list, &suspect, 2, 0);
-    quarantine_install(list.entries, list.count);
+    quarantine_install(list.entries, list.count, false);
     RUN_ACTIVITY(suspect.work, assert_int_equal(quarantine_admit(&suspect.work, &msg), TG_REFUSED));
     assert_non_null(
         strstr(msg.text, "SELECT on d.t for user u is quarantined after participant 2"));
@@ -164,6 +164,39 @@ static void test_only_finishing_clears_a_suspect(void **state)
     assert_int_equal(count_suspects(), 0);
 }
 
+static void test_another_tablet_does_not_clear_a_suspect(void **state)
+{
+    const struct activity_suspect suspect = {activity_of_tablet(ACTIVITY_FLUSH, 5, 50), 1};
+
+    (void)state;
+    activity_set_suspects(&suspect, 1);
+    RUN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 5, 51), expect_running(1, 0));
+    assert_int_equal(count_suspects(), 1);
+}
+
+static void test_partial_list_removes_nothing(void **state)
+{
+    (void)state;
+    REMAINING_S(0, 0);
+    assert_int_equal(quarantine_install(list.entries, 1, false), 1);
+    assert_int_equal(quarantine_install(list.entries, 1, true), 1);
+    assert_int_equal(quarantine_install(NULL, 0, true), 1);
+    assert_true(quarantine_covers(&list.entries[0].work));
+    assert_int_equal(quarantine_install(NULL, 0, false), 0);
+}
+
+static void test_option_spares_the_clusters_own_loads(void **state)
+{
+    const struct activity own = activity_of_user(ACTIVITY_LOAD, SYSTEM_USER, "d", "t");
+    const struct activity other = activity_of_user(ACTIVITY_LOAD, "u", "d", "t");
+
+    (void)state;
+    quarantine_add(&list, &(struct quarantine_entry){.work.kind = ACTIVITY_LOAD,
+                                                     .cause = QUARANTINE_BY_OPTION});
+    assert_non_null(quarantine_find(&list, &other));
+    assert_null(quarantine_find(&list, &own));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -173,6 +206,9 @@ int main(void)
         cmocka_unit_test_setup(test_replicas_resume_one_after_another, reset),
         cmocka_unit_test_setup(test_three_deaths_hold_work_for_a_minute, reset),
         cmocka_unit_test_setup(test_only_finishing_clears_a_suspect, reset),
+        cmocka_unit_test_setup(test_another_tablet_does_not_clear_a_suspect, reset),
+        cmocka_unit_test_setup(test_partial_list_removes_nothing, reset),
+        cmocka_unit_test_setup(test_option_spares_the_clusters_own_loads, reset),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

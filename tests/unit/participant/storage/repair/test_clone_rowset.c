@@ -165,6 +165,19 @@ static void test_verify_without_source(void **state)
     assert_int_equal(tablet_set_last(pair->here_set, TABLET), 3);
 }
 
+static void test_source_reports_a_request_that_does_not_decode(void **state)
+{
+    const struct pair *pair = *state;
+    struct buf request = BUF_INIT, header = BUF_INIT, payload = BUF_INIT;
+
+    buf_append_u8(&request, 0x9f); /* an array without its elements */
+    const int err = source_call(pair->source, 1, MSG_CLONE_READ, &request, &header, &payload);
+    assert_true(err != 0 && err != TG_FENCED);
+    buf_close(&request);
+    buf_close(&header);
+    buf_close(&payload);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -176,6 +189,7 @@ int main(void)
         TEST(test_lost_versions_before_pending_removed),
         TEST(test_divergent_replica_not_verified),
         TEST(test_verify_without_source),
+        TEST(test_source_reports_a_request_that_does_not_decode),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
