@@ -54,21 +54,47 @@ struct far_ends {
     const struct participants *participants;
 };
 
-/* Whether the link leads into the zone of coordinator `near`, and coordinator `far` is in another zone. */
-static bool is_local_to(const struct far_ends *ends, const struct link_report *link,
-                        const struct peer_status *near, const struct peer_status *far)
+/* Returns "" if the node at the link's far end has no zone, or is unknown. */
+static const char *zone_of(const struct far_ends *ends, const struct link_report *link)
 {
-    if (near->zone[0] == '\0' || strcmp(near->zone, far->zone) == 0)
-        return false;
     if (link->to_participant) {
         const struct participant_info *end =
             participants_find(ends->participants, (node_id)link->id);
 
-        return end != NULL && strcmp(end->zone, near->zone) == 0;
+        return end != NULL ? end->zone : "";
     }
     const struct peer_status *end =
         link->id == ends->peers->self ? &ends->peers->own : peer_table_find(ends->peers, link->id);
-    return end != NULL && strcmp(end->zone, near->zone) == 0;
+    return end != NULL ? end->zone : "";
+}
+
+/* Whether the link leads into the zone of coordinator `near`, and coordinator `far` is in another zone. */
+static bool is_local_to(const struct far_ends *ends, const struct link_report *link,
+                        const struct peer_status *near, const struct peer_status *far)
+{
+    return near->zone[0] != '\0' && strcmp(near->zone, far->zone) != 0 &&
+           strcmp(zone_of(ends, link), near->zone) == 0;
+}
+
+/* Whether all late links lead into one zone, although there are links to another. Like the delays of a single
+ * link, theirs may then be those of the far end. */
+static bool is_late_to_one_zone(const struct far_ends *ends, const struct vitals *vitals)
+{
+    const struct link_report *const first = vitals->links, *const end = first + vitals->link_count;
+    const char *zone = "";
+    bool has_other_zone = false;
+
+    for (const struct link_report *link = first; link < end; link++)
+        if (link->late != 0)
+            zone = zone_of(ends, link);
+    for (const struct link_report *link = first; link < end; link++) {
+        const bool is_elsewhere = strcmp(zone_of(ends, link), zone) != 0;
+
+        if (is_elsewhere && link->late != 0)
+            return false;
+        has_other_zone |= is_elsewhere;
+    }
+    return zone[0] != '\0' && has_other_zone;
 }
 
 /* Counts the links in which `coordinator` is worse than `other`. A link within a zone is shorter than one from
@@ -104,7 +130,8 @@ static struct deficit deficit_of(const struct far_ends *ends, const struct peer_
     }
     /* Loss, flapping and pauses must recur or last. On one link, they may be those of the far end. */
     if (late_links > 1 && late_there <= 1 && late_pings >= LATE_PINGS_MIN &&
-        (recurs(late) || __builtin_popcount(late) >= LINK_DOWN_ROUNDS))
+        (recurs(late) || __builtin_popcount(late) >= LINK_DOWN_ROUNDS) &&
+        !is_late_to_one_zone(ends, own))
         deficit.links = MAX(deficit.links, late_links);
     /* Delays of all links at once stand out even if the other's links are uneven. */
     if (compared > 1 && paused_there == 0 && recurs(paused))

@@ -218,6 +218,13 @@ static void test_leader_in_a_sick_zone_hands_over(void **state)
     EXPECT(N1 | HANDS_OVER, zone, .peers = ~zone, .loss_percent = 10, .zones = "abcaaaaabbcc");
 }
 
+/* By chance, the packets that a zone loses can be only those of the leader for a while. */
+static void test_loss_towards_one_zone_does_not_blame_the_leader(void **state)
+{
+    (void)state;
+    EXPECT(0, 0x380, .peers = N1, .loss_percent = 10, .zones = "abcaaabbbccc");
+}
+
 static void test_pause_between_hand_overs_spreads_and_ends(void **state)
 {
     (void)state;
@@ -256,6 +263,7 @@ int main(void)
         cmocka_unit_test(test_distance_between_zones_is_no_fault),
         cmocka_unit_test(test_leader_in_a_sick_zone_hands_over),
         cmocka_unit_test(test_lost_packets_are_evidence_against_a_participant),
+        cmocka_unit_test(test_loss_towards_one_zone_does_not_blame_the_leader),
         cmocka_unit_test(test_pause_between_hand_overs_spreads_and_ends),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
