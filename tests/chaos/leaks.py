@@ -9,6 +9,8 @@ from collections import Counter, defaultdict
 FILES = {
     "lock",
     "coordinators",
+    "crashes",
+    "running",
     "reserve",
     "blocks-64k",
     "blocks-256k",
