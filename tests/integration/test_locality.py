@@ -44,6 +44,12 @@ def c():
                 node.start(wait=False)
         c.wait_ready()
         c.wait_online(12)
+        # One that registered early has heard of the others without their zones, until its next
+        # heartbeat. After another start, the first heartbeat has them all.
+        for node in c.participants:
+            node.kill()
+        c.start_stopped()
+        c.wait_probes()
         c.sql("CREATE DATABASE d")
         c.sql("CREATE USER app IDENTIFIED BY 'secret'")
         c.sql("GRANT LOAD_PRIV, SELECT_PRIV ON d.* TO app")

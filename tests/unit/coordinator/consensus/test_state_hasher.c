@@ -61,12 +61,11 @@ static uint64_t hash_of(const struct state *state)
     return await_hash();
 }
 
-/* Makes the state count as large. A sanitizer build never forks. */
-static void require_child(void)
+/* Makes the state count as large. Returns false in a sanitizer build, which never forks. */
+static bool use_child(void)
 {
     knobs_drawn[KNOB_SNAPSHOT_LOOP_BYTES] = 1;
-    if (!snapshot_child_is_needed(&b.state))
-        skip();
+    return snapshot_child_is_needed(&b.state);
 }
 
 static void test_replayed_and_restored_states_have_one_hash(void **state)
@@ -122,9 +121,9 @@ static void test_child_hashes_the_state_at_its_start(void **state)
     const uint64_t hash = state_hash(&b.state);
 
     (void)state;
-    require_child();
+    const bool forks = use_child();
     state_hasher_start(&hasher, &b.state, 7);
-    assert_int_not_equal(hasher.child.pid, 0);
+    assert_int_equal(hasher.child.pid != 0, forks);
     assert_int_equal(state_builder_db(&b, "later"), 0);
     assert_int_equal(await_hash(), hash);
 }
@@ -132,7 +131,8 @@ static void test_child_hashes_the_state_at_its_start(void **state)
 static void test_child_that_fails_or_hangs_gives_no_hash(void **state)
 {
     (void)state;
-    require_child();
+    if (!use_child())
+        return;
     fault = CHILD_FAILS;
     assert_int_equal(hash_of(&b.state), 0);
     fault = CHILD_HANGS;
