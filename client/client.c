@@ -614,8 +614,7 @@ int client_download(struct client *client, const char *target, client_sink *sink
 
 /* ---- envelopes ---- */
 
-/* The client's code for every refusal is TG_REFUSED, whatever the code of the cause. */
-static int read_cause(const struct http_reply *reply, struct tg_errmsg *msg)
+int client_read_cause(const struct http_reply *reply, struct tg_errmsg *msg)
 {
     char name[32] = "";
 
@@ -667,7 +666,7 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
                        "unknown route (HTTP status 404); this command needs a coordinator's HTTP "
                        "address, not a participant's");
     int err = is_json ? 0 : client_unexpected_response(reply, msg);
-    if (!is_json && msg != NULL && read_cause(reply, msg) == CAUSE_NEEDS_TLS)
+    if (!is_json && msg != NULL && client_read_cause(reply, msg) == CAUSE_NEEDS_TLS)
         return tg_fail(msg, TG_REFUSED,
                        "the cluster requires TLS; give its CA with --ca-file or TIDEGATE_CA_FILE, "
                        "or use https:// if the system trusts it");
@@ -680,7 +679,7 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
         return 0;
     err = client_response_error(root, msg);
     if (msg != NULL)
-        read_cause(reply, msg);
+        client_read_cause(reply, msg);
     json_doc_close(*doc);
     *doc = NULL;
     *data = NULL;

@@ -96,6 +96,9 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
                     const struct json_value **data, struct tg_errmsg *msg);
 /* Returns TG_REFUSED with the message of a failed load, two-phase request or envelope. */
 int client_response_error(const struct json_value *root, struct tg_errmsg *msg);
+/* Sets msg->cause to the one that the response names, if any, and returns msg->cause. The client's code
+ * for every refusal is TG_REFUSED, whatever the code of the cause. */
+int client_read_cause(const struct http_reply *reply, struct tg_errmsg *msg);
 /* Describes a response that should have been JSON. Returns TG_CORRUPT. */
 int client_unexpected_response(const struct http_reply *reply, struct tg_errmsg *msg);
 /* client_request without a body, then client_envelope. A NULL target (from buf_cstr) is TG_NOMEM.

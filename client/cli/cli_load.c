@@ -222,7 +222,8 @@ static const char *reserved_header(const struct string_list *headers)
         "label",       "txn_id",     "two_phase_commit", "format",           "compress_type",
         "compression", "columns",    "column_separator", "line_delimiter",   "row_delimiter",
         "enclose",     "skip_lines", "skip_header",      "jsonpaths",        "json_root",
-        "timezone",    "time_zone",  "overwrite",        "max_filter_ratio", "exact"};
+        "timezone",    "time_zone",  "overwrite",        "max_filter_ratio", "exact",
+        "digest"};
 
     for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++) {
         int index = find_header(headers, reserved[i]);
@@ -369,7 +370,7 @@ static void warn_of_unknown_headers(const struct string_list *headers)
 }
 
 /* Hashes the flags that say which rows the files stand for. A repeated --label must have the same ones.
- * The hash is part of a stored digest; see DIGEST_START in load_files.c before changing it. */
+ * The hash is part of a stored digest; see DIGEST_PREFIX in load_files.c before changing it. */
 static uint64_t hash_flags(const struct load_flags *f)
 {
     const struct survey_options *survey = &f->files.survey;

@@ -61,23 +61,6 @@ int load_check_validate(const char *db, const char *table, const char *query, st
     return err;
 }
 
-int load_check_free_label(struct destination *d, bool is_derived)
-{
-    bool is_precommitted = false;
-    const int err = destination_is_precommitted(d, &is_precommitted);
-
-    if (err != 0 || !is_precommitted)
-        return err;
-    if (!is_derived)
-        return tg_fail(&d->msg, TG_REFUSED,
-                       "nothing was loaded: label %s is precommitted, perhaps by a run that was "
-                       "killed during its checks; if its rows can be discarded, run `tidegate txn "
-                       "abort --db %s --label %s`, and then this command again",
-                       d->label, d->db, d->label);
-    fprintf(stderr, "warning: replacing an earlier precommit of this input (label %s)\n", d->label);
-    return destination_abort_label(d);
-}
-
 /* Reduces the start of a long response to a valid one with the first rows. */
 static void keep_first_rows(struct buf *body)
 {
@@ -171,7 +154,7 @@ static int run_check(struct client *client, struct destination *d, const char *q
 }
 
 int load_check_run(struct destination *d, const struct client_options *options,
-                   const struct string_list *queries, bool is_quiet)
+                   const struct string_list *queries, bool is_quiet, const char **failed)
 {
     struct client_options bounded = *options;
     struct client *client = NULL;
@@ -181,7 +164,8 @@ int load_check_run(struct destination *d, const struct client_options *options,
     if (err == 0)
         client_choose_address(client);
     for (size_t i = 0; err == 0 && i < queries->count; i++)
-        err = run_check(client, d, queries->items[i], is_quiet);
+        if ((err = run_check(client, d, queries->items[i], is_quiet)) == TG_REFUSED)
+            *failed = queries->items[i];
     client_close(client);
     return err;
 }

@@ -11,16 +11,11 @@
 int load_check_validate(const char *db, const char *table, const char *query,
                         struct tg_errmsg *msg);
 
-/* Frees the label if an earlier run was killed during its checks, by aborting that run's transaction.
- * Only a derived label shows that the transaction has the same input; for another one, the result
- * is TG_REFUSED. Errors are in destination->msg. */
-int load_check_free_label(struct destination *destination, bool is_derived);
-
 /* Runs validated queries on the destination's precommitted transaction, up to the first that does not
  * pass, and prints that one's rows or error to stderr. Returns 0 only if no query returned a row.
  * Otherwise TG_REFUSED, or TG_CANCELED once options->canceled is set, with a short reason in
- * destination->msg. The transaction stays precommitted. */
+ * destination->msg. Sets *failed to the query that did not pass, if any. The transaction stays precommitted. */
 int load_check_run(struct destination *destination, const struct client_options *options,
-                   const struct string_list *queries, bool is_quiet);
+                   const struct string_list *queries, bool is_quiet, const char **failed);
 
 #endif

@@ -28,11 +28,10 @@
 
 enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
 enum { EVOLVE_ATTEMPTS = 16 };       /* each one that fails has lost to another change */
-enum { DIGEST_TEXT_BYTES = 32, DIGEST_DIGITS = 16 };
 
-/* Digests are stored in the timeline, so any change to their computation needs another word here. */
-#define DIGEST_START        "[files "
-#define PYTHON_DIGEST_START "[data " /* see MARK in the Python package's _digest.py */
+/* A digest is DIGEST_PREFIX, a hash of the options and the files in any order, ':', and a hash of that
+ * order. Digests are stored, so any change to their computation needs another prefix. */
+#define DIGEST_PREFIX "files:"
 
 struct file_load {
     const struct load_files_options *options;
@@ -45,8 +44,10 @@ struct file_load {
     size_t count; /* of open files */
     struct input_paths paths;
     char derived_label[LABEL_BYTES];
-    uint64_t pipe_id;             /* random; stands for a pipe in a derived label */
-    uint64_t created_us;          /* of the table */
+    char digest
+        [INPUT_DIGEST_BYTES]; /* for a label of the user's, which does not say what the input was */
+    uint64_t pipe_id;         /* random; stands for a pipe in a derived label */
+    uint64_t created_us;      /* of the table */
     char table_zone[NAME_BYTES];  /* "" if it has none, or the user chose a zone */
     char table_exact[NAME_BYTES]; /* its property, which overrides flags; "" if it has none */
     struct evolution evolution;
@@ -440,13 +441,13 @@ static int alter_table(struct file_load *job)
     return err;
 }
 
-/* Leaves the table alone if the input is not going to be loaded, because its label is used. */
+/* Leaves the table alone if the input is not going to be loaded, because a file's label is used. */
 static int evolve_table(struct file_load *job)
 {
     struct destination *d = &job->destination;
     int err = 0;
 
-    if (!job->options->dry_run && (err = destination_check_unused(d)) == 0)
+    if (!job->options->dry_run)
         err = for_file_labels(job, destination_check_unused);
     if (err != 0 || (err = check_not_overtaken(job)) != 0)
         return err == TG_EXISTS ? 0 : err;
@@ -474,36 +475,32 @@ static void add_exact_headers(const struct load_files_options *options, struct b
     cli_header(headers, "ignore_unknown_fields", options->survey.ignore_unknown ? "true" : NULL);
 }
 
-/* Prints the digest of the options and of the files' contents, in whichever order they are given. */
-static void print_digest(const struct file_load *job, char text[DIGEST_TEXT_BYTES])
+static void set_digest(struct file_load *job)
 {
     uint64_t sum = job->options->identity;
 
     for (size_t i = 0; i < job->count; i++)
         sum += checksum64(&job->uploads[i].file.digest, sizeof(struct digest));
-    snprintf(text, DIGEST_TEXT_BYTES, DIGEST_START "%016" PRIx64 "]", sum);
+    snprintf(job->digest, sizeof job->digest, DIGEST_PREFIX "%016" PRIx64 ":%08" PRIx32, sum,
+             job->paths.contents);
+    job->destination.digest = job->digest;
 }
 
-/* Adds the header `comment`, which is the only text that the server keeps with a commit. The user's text
- * is followed by the paths, unless the input is one pipe. The digest for check_same_input comes last,
- * if the user has given the label, because that label does not say what the input was. */
+/* Adds the header `comment`. With a derived label, earlier_loads.c searches the timeline for the paths of
+ * later loads, so those follow the user's text, unless the input is one pipe. */
 static void add_comment(const struct file_load *job, struct buf *headers)
 {
     const char *comment = job->options->comment != NULL ? job->options->comment : "";
-    char paths[INPUT_PATHS_TEXT_BYTES], digest[DIGEST_TEXT_BYTES];
-    struct buf end = BUF_INIT;
+    char paths[1 + INPUT_PATHS_TEXT_BYTES] = "";
 
-    input_paths_print(&job->paths, paths);
-    print_digest(job, digest);
-    if (job->count > 1 || count_pipes(job) == 0)
-        buf_printf(&end, " %s", paths);
-    if (job->options->label != NULL)
-        buf_printf(&end, " %s", digest);
-    TG_CHECK_MEMORY(buf_cstr(&end) != NULL);
-    const size_t len = utf8_prefix_len(comment, strlen(comment), COMMIT_COMMENT_MAX - end.len);
-    if (len + end.len > 0)
-        buf_printf(headers, "comment: %.*s%s\r\n", (int)len, comment, buf_cstr(&end));
-    buf_close(&end);
+    if (job->count > 1 || count_pipes(job) == 0) {
+        paths[0] = ' ';
+        input_paths_print(&job->paths, paths + 1);
+    }
+    const size_t len =
+        utf8_prefix_len(comment, strlen(comment), COMMIT_COMMENT_MAX - strlen(paths));
+    if (len > 0 || paths[0] != '\0')
+        buf_printf(headers, "comment: %.*s%s\r\n", (int)len, comment, paths);
 }
 
 static bool send_files(struct file_load *job)
@@ -656,16 +653,19 @@ static int check_transaction(struct file_load *job)
     const struct load_files_options *options = job->options;
     struct destination *d = &job->destination;
     struct client_options client = options->client;
+    const char *failed = NULL;
 
     client.timeout_ms = MIN(client.timeout_ms, CONTROL_TIMEOUT_MS);
     client.canceled = &interrupted;
     int err = destination_end(d, "precommit");
     if (err != 0)
         tg_wrap(&d->msg, err, "the precommit failed");
-    else if ((err = load_check_run(d, &client, &options->checks, options->quiet)) == 0)
+    else if ((err = load_check_run(d, &client, &options->checks, options->quiet, &failed)) == 0)
         return 0;
     const struct tg_errmsg reason = d->msg;
-    if (destination_end(d, "abort") != 0)
+    if (failed != NULL)
+        tg_fail(&d->msg, err, "check failed: %s", failed);
+    if (destination_abort(d, d->msg.text) != 0)
         return tg_wrap(
             &d->msg, err,
             "%s, and transaction %" PRIu64
@@ -712,7 +712,11 @@ static int run_transaction(struct file_load *job)
     }
     TG_CHECK_MEMORY(buf_cstr(&remedy) != NULL);
     if (err == 0 && !sent) {
-        destination_end(d, "abort"); /* otherwise the timeout or the next run does it */
+        destination_abort(
+            d,
+            interrupted
+                ? "interrupted"
+                : "a file could not be loaded"); /* otherwise the timeout or the next run does it */
         err = tg_fail(&d->msg, TG_CANCELED, "nothing was loaded%s%s", buf_cstr(&remedy),
                       job->columns.inferred ? "; the new table remains" : "");
         buf_close(&remedy);
@@ -728,7 +732,7 @@ static int run_transaction(struct file_load *job)
         struct tg_errmsg reason = d->msg;
         const bool has_random_label = options->label == NULL && count_pipes(job) > 0;
 
-        if (destination_end(d, "abort") == 0)
+        if (destination_abort(d, reason.text) == 0)
             return tg_fail(&d->msg, err,
                            "could not commit transaction %" PRIu64 ": %s; nothing was loaded",
                            d->txn, reason.text);
@@ -748,68 +752,50 @@ static int run_transaction(struct file_load *job)
 
 /* Fails if the load that has the user's label had another input. Compares bytes, because only the
  * server can count the rows, and its count depends on --where and --max-filter-ratio. */
-static int check_same_size(struct file_load *job)
+static int check_same_size(struct file_load *job, const struct stored_input *earlier)
 {
     struct destination *d = &job->destination;
-    struct load_size earlier;
     uint64_t bytes = 0;
-    int err = destination_earlier_size(d, &earlier);
+    int err;
 
-    if (err != 0 || !earlier.is_known)
-        return err;
+    if (!earlier->has_size)
+        return 0;
     for (size_t i = 0; i < job->count; i++)
         if ((err = upload_add_size(&job->uploads[i], &bytes, &d->msg)) != 0)
             return tg_wrap(&d->msg, err, "could not read \"%s\"", job->uploads[i].file.path);
-    if (bytes == earlier.bytes)
+    if (bytes == earlier->bytes)
         return 0;
     return tg_fail(&d->msg, TG_REFUSED,
                    "nothing was loaded: label %s has stored %" PRIu64 " row%s in table %s.%s from "
                    "an input of %" PRIu64 " bytes, but this input has %" PRIu64
                    "; load the rows that the table lacks with a new --label",
-                   d->label, earlier.rows, earlier.rows == 1 ? "" : "s", d->db, d->table,
-                   earlier.bytes, bytes);
+                   d->label, earlier->rows, earlier->rows == 1 ? "" : "s", d->db, d->table,
+                   earlier->bytes, bytes);
 }
 
-/* Returns the digest that ends a comment, if that digest begins with `start`. Otherwise returns NULL. */
-static const char *find_digest(const char *comment, const char *start)
-{
-    const size_t len = strlen(comment), digest_len = strlen(start) + DIGEST_DIGITS + strlen("]");
-    const char *digest = comment + len - MIN(len, digest_len);
-
-    return strncmp(digest, start, strlen(start)) == 0 ? digest : NULL;
-}
-
-/* Fails if the load that has the user's label had another input, or is from the Python package, whose
- * inputs cannot be compared with files. Sets *is_compared to whether that load has recorded enough. */
+/* Fails if the load that has the user's label had another input, or is from a client whose inputs cannot
+ * be compared with files. Sets *is_compared to whether that load has a digest. */
 static int check_same_input(struct file_load *job, bool *is_compared)
 {
     struct destination *d = &job->destination;
-    struct buf earlier = BUF_INIT;
-    char digest[DIGEST_TEXT_BYTES];
-    int err = destination_check_loaded(d, false);
+    struct stored_input earlier;
+    int err = destination_stored_input(d, &earlier);
 
-    if (err == 0)
-        err = destination_earlier_comment(d, &earlier);
-    const char *comment = buf_cstr(&earlier);
-
-    TG_CHECK_MEMORY(comment != NULL);
-    print_digest(job, digest);
-    const char *stored = find_digest(comment, DIGEST_START);
-    const bool is_from_python = find_digest(comment, PYTHON_DIGEST_START) != NULL;
-    const bool differs = stored != NULL && strcmp(stored, digest) != 0;
-    const struct input_paths paths = input_paths_parse(comment);
-    const bool order_matters = d->has_key && job->count > 1;
-    *is_compared = stored != NULL && (paths.count > 0 || !order_matters);
-    buf_close(&earlier);
-    if (err == 0 && is_from_python)
-        return tg_fail(&d->msg, TG_REFUSED,
-                       "nothing was loaded: the Python package has stored a batch in table %s.%s "
-                       "under label %s, and it cannot be compared with this input; give a new "
-                       "--label, unless the table already has these rows",
-                       d->db, d->table, d->label);
-    if (err != 0 || (err = check_same_size(job)) != 0)
+    if (err != 0)
         return err;
-    if (!differs && order_matters && paths.count > 0 && paths.contents != job->paths.contents)
+    *is_compared = earlier.digest[0] != '\0';
+    if (*is_compared && strncmp(earlier.digest, DIGEST_PREFIX, strlen(DIGEST_PREFIX)) != 0)
+        return tg_fail(
+            &d->msg, TG_REFUSED,
+            "nothing was loaded: another kind of client, such as the Python package, has "
+            "loaded table %s.%s under label %s, and its input cannot be compared with "
+            "these files; give a new --label, unless the table already has these rows",
+            d->db, d->table, d->label);
+    if ((err = check_same_size(job, &earlier)) != 0 || !*is_compared)
+        return err;
+    const size_t order_at = (size_t)(strrchr(job->digest, ':') - job->digest);
+    const bool differs = strncmp(earlier.digest, job->digest, order_at) != 0;
+    if (!differs && d->has_key && strcmp(earlier.digest, job->digest) != 0)
         return tg_fail(
             &d->msg, TG_REFUSED,
             "nothing was loaded: label %s has stored these files in table %s.%s in another "
@@ -831,14 +817,14 @@ static int check_same_input(struct file_load *job, bool *is_compared)
 static int begin_load(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
+    struct destination *d = &job->destination;
     int err = 0;
 
     /* The label is freed first, because a table does not evolve for a label that is in use. */
-    if (options->checks.count > 0)
-        err = load_check_free_label(&job->destination, options->label == NULL);
-    if (err == 0 && job->survey.evolution != NULL)
+    if (job->survey.evolution != NULL && (err = destination_free_label(d)) == 0)
         err = evolve_table(job);
-    return err != 0 ? err : destination_begin(&job->destination);
+    d->is_preemptible = options->checks.count > 0 && !options->two_phase;
+    return err != 0 ? err : destination_begin(d);
 }
 
 static int run_job(struct file_load *job, const char *const *paths, size_t count)
@@ -864,7 +850,9 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
     if (options->dry_run)
         return job->survey.evolution != NULL ? evolve_table(job) : 0;
     job->paths = input_paths_of(job->uploads, job->count);
-    if (options->label == NULL && (err = derive_label(job)) != 0)
+    if (options->label != NULL)
+        set_digest(job);
+    else if ((err = derive_label(job)) != 0)
         return err;
     if ((err = begin_load(job)) == 0)
         return run_transaction(job);

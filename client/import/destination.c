@@ -2,7 +2,9 @@
 /* Uses only the public HTTP API. */
 #include "client/import/destination.h"
 
+#include <ctype.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -10,6 +12,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/doris_status.h"
+#include "common/base/utf8.h"
 #include "common/proto/txn_2pc_response.h"
 #include "common/types/time_zone.h"
 
@@ -239,22 +242,15 @@ int destination_visit_labels(struct destination *d, const char *pattern, instant
     return err;
 }
 
-static bool note_comment(void *data, const struct json_value *instant)
+static int fail_just_expired(struct destination *d)
 {
-    const struct slice comment = json_value_text(json_value_get(instant, "comment"));
-
-    if (client_json_uint(instant, "version") == 0)
-        return false; /* an aborted attempt */
-    buf_append(data, comment.data, comment.len);
-    return true;
+    return tg_fail(&d->msg, TG_REFUSED,
+                   "nothing was loaded, because label %s has just expired; run the command again "
+                   "only if the table lacks the rows",
+                   d->label);
 }
 
-int destination_earlier_comment(struct destination *d, struct buf *comment)
-{
-    return destination_visit_labels(d, d->label, note_comment, comment);
-}
-
-int destination_check_loaded(struct destination *d, bool is_derived)
+int destination_check_loaded(struct destination *d)
 {
     struct buf target = BUF_INIT;
     const struct json_value *data;
@@ -264,25 +260,43 @@ int destination_check_loaded(struct destination *d, bool is_derived)
     client_url_encode(d->table, &target);
     int err = client_call(d->client, "GET", buf_cstr(&target), &data, &d->msg);
     buf_close(&target);
-    if (err == TG_REFUSED && d->msg.cause == CAUSE_OLD_LABEL && is_derived)
+    if (err == TG_REFUSED && d->msg.cause == CAUSE_OLD_LABEL)
         return 0;
-    if (err == 0 && !slice_equal_str(json_value_text(data), "FINISHED"))
-        return tg_fail(&d->msg, TG_REFUSED,
-                       "nothing was loaded, because label %s has just expired; run the command "
-                       "again only if the table lacks the rows",
-                       d->label);
     if (err == 0)
-        return 0;
+        return slice_equal_str(json_value_text(data), "FINISHED") ? 0 : fail_just_expired(d);
     /* A load of several files takes the derived label of each with an empty transaction. The server then
      * advises another label, although the table may have the rows. */
-    return tg_wrap(&d->msg, err, "nothing was loaded, because %s",
-                   is_derived ? "this input was sent before, alone or with other files; give a new "
-                                "--label only if the table lacks its rows"
-                              : "the label has committed before");
+    return tg_wrap(&d->msg, err,
+                   "nothing was loaded, because this input was sent before, alone or with other "
+                   "files; give a new --label only if the table lacks its rows");
 }
 
-/* The caller closes *response, which is NULL unless the server has sent JSON. */
-static int request_two_phase(struct destination *d, const char *headers, struct json_doc **response)
+int destination_stored_input(struct destination *d, struct stored_input *stored)
+{
+    struct buf route = BUF_INIT;
+    const struct json_value *data;
+
+    buf_append_str(&route, "_label?label=");
+    client_url_encode(d->label, &route);
+    TG_CHECK_MEMORY(buf_cstr(&route) != NULL);
+    int err = call(d, "GET", d->table, buf_cstr(&route), &data);
+    buf_close(&route);
+    if (err == TG_UNSUPPORTED)
+        tg_fail(&d->msg, err,
+                "a node of an earlier release cannot describe that load; run the command again "
+                "when all coordinators are upgraded");
+    if (err != 0)
+        return tg_wrap(&d->msg, err, "nothing was loaded, because the label has committed before");
+    if (strcmp(client_json_str(data, "state", ""), "FINISHED") != 0)
+        return fail_just_expired(d);
+    *stored = (struct stored_input){.has_size = json_value_get(data, "bytes") != NULL,
+                                    .rows = client_json_uint(data, "rows"),
+                                    .bytes = client_json_uint(data, "bytes")};
+    snprintf(stored->digest, sizeof stored->digest, "%s", client_json_str(data, "digest", ""));
+    return 0;
+}
+
+static int two_phase(struct destination *d, const char *headers)
 {
     struct buf target = BUF_INIT;
     struct http_reply reply;
@@ -297,80 +311,72 @@ static int request_two_phase(struct destination *d, const char *headers, struct 
     if (err == 0 &&
         !slice_equal_str(json_value_text(json_value_get(json_doc_root(doc), "status")), "Success"))
         err = client_response_error(json_doc_root(doc), &d->msg);
+    if (err == TG_REFUSED)
+        client_read_cause(&reply, &d->msg);
     if (err == 0 && d->txn == 0)
         d->txn = client_json_uint(json_doc_root(doc), "txn_id");
-    *response = doc;
+    json_doc_close(doc);
     http_reply_close(&reply);
     buf_close(&target);
     return err;
 }
 
-static int two_phase(struct destination *d, const char *headers)
-{
-    struct json_doc *response;
-    const int err = request_two_phase(d, headers, &response);
-
-    json_doc_close(response);
-    return err;
-}
-
-/* Only the refusal of a begin or a load describes the earlier load. */
-int destination_earlier_size(struct destination *d, struct load_size *size)
-{
-    char headers[QUERY_BYTES];
-    struct json_doc *response;
-
-    snprintf(headers, sizeof headers, "txn_operation: begin\r\nlabel: %s\r\n", d->label);
-    const int err = request_two_phase(d, headers, &response);
-    const struct json_value *root = response != NULL ? json_doc_root(response) : NULL;
-    const bool is_finished =
-        strcmp(client_json_str(root, "ExistingJobStatus", ""), "FINISHED") == 0;
-
-    *size = (struct load_size){.is_known = json_value_get(root, "ExistingBytes") != NULL,
-                               .rows = client_json_uint(root, "ExistingRows"),
-                               .bytes = client_json_uint(root, "ExistingBytes")};
-    json_doc_close(response);
-    if (err != 0)
-        return is_finished ? 0 : tg_wrap(&d->msg, err, "nothing was loaded");
-    destination_end(d, "abort");
-    return tg_fail(&d->msg, TG_REFUSED,
-                   "nothing was loaded, because label %s has just expired; run the command again "
-                   "only if the table lacks the rows",
-                   d->label);
-}
-
-/* *state is valid until the next request. */
-static int get_label_state(struct destination *d, struct slice *state)
+/* Sets *state to that of the newest transaction with the label. */
+static int get_label_state(struct destination *d, enum txn_state *state)
 {
     char route[QUERY_BYTES];
     const struct json_value *data;
 
     snprintf(route, sizeof route, "get_load_state?label=%s", d->label);
     const int err = call(d, "GET", NULL, route, &data);
-    *state = json_value_text(data);
+    *state = TXN_UNKNOWN;
+    for (enum txn_state each = TXN_PREPARE; each <= TXN_PRECOMMITTED; each++)
+        if (slice_equal_str(json_value_text(data), txn_state_name(each)))
+            *state = each;
     return err;
 }
 
-static int check_label(struct destination *d, bool cancels)
+/* Aborts the label's transaction if it is preemptible, and then updates *state. The leader resolves
+ * the label to an id, and the state machine decides about that very transaction. */
+static int preempt(struct destination *d, enum txn_state *state)
 {
-    char text[QUERY_BYTES];
+    char headers[QUERY_BYTES];
+
+    snprintf(headers, sizeof headers, "txn_operation: preempt\r\nlabel: %s\r\n", d->label);
+    const int err = two_phase(d, headers);
+    if (err == 0)
+        fprintf(stderr, "warning: aborted an earlier attempt with label %s\n", d->label);
+    return err == 0 || err == TG_REFUSED ? get_label_state(d, state) : err;
+}
+
+int destination_free_label(struct destination *d)
+{
+    char route[QUERY_BYTES];
     const struct json_value *data;
-    struct slice state;
+    enum txn_state state;
     int err = get_label_state(d, &state);
-    bool is_open = slice_equal_str(state, "PREPARE");
-    if (slice_equal_str(state, "VISIBLE") || slice_equal_str(state, "COMMITTED") ||
-        (!cancels && slice_equal_str(state, "PRECOMMITTED")))
-        err = TG_EXISTS;
-    if (is_open && cancels) {
-        snprintf(text, sizeof text, "_cancel?label=%s", d->label);
-        err = call(d, "POST", NULL, text, &data);
-    }
-    return err;
+
+    if (err == 0 && (state == TXN_PREPARE || state == TXN_PRECOMMITTED))
+        err = preempt(d, &state);
+    if (err != 0 || txn_state_is_committed(state))
+        return err != 0 ? err : TG_EXISTS;
+    if (state == TXN_PRECOMMITTED)
+        return tg_fail(
+            &d->msg, TG_REFUSED,
+            "nothing was loaded: label %s is precommitted, and waits for its client or "
+            "for a review; if its rows can be discarded, run `tidegate txn abort --db %s "
+            "--label %s`, and then this command again",
+            d->label, d->db, d->label);
+    snprintf(route, sizeof route, "_cancel?label=%s", d->label);
+    return state == TXN_PREPARE ? call(d, "POST", NULL, route, &data) : 0;
 }
 
 int destination_check_unused(struct destination *d)
 {
-    return check_label(d, false);
+    enum txn_state state;
+    const int err = get_label_state(d, &state);
+
+    return txn_state_is_committed(state) || state == TXN_PRECOMMITTED ? TG_EXISTS : err;
 }
 
 int destination_take_label(struct destination *d)
@@ -383,19 +389,23 @@ int destination_take_label(struct destination *d)
 int destination_begin(struct destination *d)
 {
     char text[QUERY_BYTES];
-    const int err = check_label(d, true);
+    const int err = destination_free_label(d);
 
     d->txn = 0;
-    snprintf(text, sizeof text, "txn_operation: begin\r\nlabel: %s\r\n", d->label);
+    snprintf(text, sizeof text, "txn_operation: begin\r\nlabel: %s\r\n%s", d->label,
+             d->is_preemptible ? "preemptible: true\r\n" : "");
     return err != 0 ? err : two_phase(d, text);
 }
 
-static int end_transaction(struct destination *d, const char *operation, const char *condition)
+/* `lines` are further header lines. */
+static int end_transaction(struct destination *d, const char *operation, const char *lines)
 {
-    char headers[128];
+    const bool has_digest = d->digest != NULL && strcmp(operation, "abort") != 0;
+    char headers[QUERY_BYTES];
 
-    snprintf(headers, sizeof headers, "txn_operation: %s\r\ntxn_id: %" PRIu64 "\r\n%s", operation,
-             d->txn, condition);
+    snprintf(headers, sizeof headers, "txn_operation: %s\r\ntxn_id: %" PRIu64 "\r\n%s%s%s%s",
+             operation, d->txn, has_digest ? "digest: " : "", has_digest ? d->digest : "",
+             has_digest ? "\r\n" : "", lines);
     for (int attempt = 1;; attempt++) {
         int err = two_phase(d, headers);
 
@@ -417,19 +427,17 @@ int destination_commit_unchanged(struct destination *d)
     return end_transaction(d, "commit", "if_version: " IF_VERSION_PRECOMMIT_TEXT "\r\n");
 }
 
-int destination_is_precommitted(struct destination *d, bool *is_precommitted)
+int destination_abort(struct destination *d, const char *reason)
 {
-    struct slice state;
-    const int err = get_label_state(d, &state);
+    const size_t len = utf8_prefix_len(reason, strlen(reason), ABORT_REASON_MAX);
+    char line[sizeof "reason: \r\n" + ABORT_REASON_MAX] = "reason: ";
+    size_t end = strlen(line);
 
-    *is_precommitted = slice_equal_str(state, "PRECOMMITTED");
+    for (size_t i = 0; i < len; i++)
+        line[end++] = iscntrl((unsigned char)reason[i]) ? ' ' : reason[i];
+    strcpy(line + end, "\r\n");
+    d->msg.cause = 0;
+    const int err = end_transaction(d, "abort", line);
+    d->was_preempted = d->msg.cause == CAUSE_PREEMPTED;
     return err;
-}
-
-int destination_abort_label(struct destination *d)
-{
-    char headers[QUERY_BYTES];
-
-    snprintf(headers, sizeof headers, "txn_operation: abort\r\nlabel: %s\r\n", d->label);
-    return two_phase(d, headers);
 }

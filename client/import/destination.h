@@ -6,12 +6,16 @@
 
 #include "client/client.h"
 #include "client/import/column_list.h"
+#include "common/catalog/txn.h"
 
 struct destination {
     struct client *client;
     const char *db;
     const char *table;
     const char *label;
+    const char *digest;  /* of the input, for the precommit and the commit; may be NULL */
+    bool is_preemptible; /* the next attempt under the label may abort the transaction */
+    bool was_preempted;  /* set by destination_abort */
     uint64_t txn;        /* set by destination_begin */
     bool lacks_database; /* set by destination_columns */
     bool has_key;        /* UNIQUE or AGGREGATE; likewise */
@@ -20,11 +24,12 @@ struct destination {
     struct tg_errmsg msg;
 };
 
-/* What a committed transaction has loaded into the table. */
-struct load_size {
-    bool is_known;  /* false for a label from a backup */
-    uint64_t rows;  /* without those that were filtered or not selected */
-    uint64_t bytes; /* as they were sent */
+/* What the committed transaction of a label has loaded into the table. */
+struct stored_input {
+    bool has_size;                   /* false for a label from a backup */
+    uint64_t rows;                   /* without those that were filtered or not selected */
+    uint64_t bytes;                  /* as they were sent */
+    char digest[INPUT_DIGEST_BYTES]; /* "" if its client gave none */
 };
 
 /* Adds the table's columns. TG_NOT_FOUND if the table or its database does not exist. */
@@ -44,8 +49,11 @@ int destination_create(struct destination *destination, const char *statement);
 int destination_alter(struct destination *destination, const char *statement);
 /* The creation time distinguishes the table from a dropped one of the same name. */
 int destination_created_us(struct destination *destination, uint64_t *created_us);
-/* Begins a transaction, first aborting one that an interrupted run left open under the label.
- * TG_EXISTS if the label has committed, however long ago. */
+/* Aborts the transaction that an interrupted run has left under the label, if it is preemptible or has
+ * not precommitted. TG_EXISTS if the label has committed, however long ago, and TG_REFUSED if it stays
+ * precommitted. */
+int destination_free_label(struct destination *destination);
+/* Frees the label in that way, and begins a transaction. */
 int destination_begin(struct destination *destination);
 /* The same result without a transaction, where a precommitted label also counts as used, and with an
  * empty one that is committed. */
@@ -53,13 +61,12 @@ int destination_check_unused(struct destination *destination);
 int destination_take_label(struct destination *destination);
 /* TG_REFUSED if is_from_backup, because labels that are derived from the creation time then differ. */
 int destination_check_unrestored(struct destination *destination);
-/* Asks the server about a committed label. TG_REFUSED unless it loaded this table and was not undone.
- * Its age does not matter if it is derived from the input, because the input is then the same. */
-int destination_check_loaded(struct destination *destination, bool is_derived);
-/* For a label that destination_check_loaded has accepted. */
-int destination_earlier_size(struct destination *destination, struct load_size *size);
-/* Appends the comment of the label's commit, or nothing if that commit has none. */
-int destination_earlier_comment(struct destination *destination, struct buf *comment);
+/* Asks the server about a committed label that is derived from the input. TG_REFUSED unless it loaded
+ * this table and was not undone. Its age does not matter, because the input is the same. */
+int destination_check_loaded(struct destination *destination);
+/* Describes the load of a committed label that the user has given. TG_REFUSED as above, and if the
+ * label is too old to prove a retry. */
+int destination_stored_input(struct destination *destination, struct stored_input *stored);
 /* Returns true to end the search. The instant is valid until the next request. */
 typedef bool instant_visitor(void *data, const struct json_value *instant);
 /* Visits the instants of the table that match `filter`, a query string of _timeline, the newest first.
@@ -70,12 +77,11 @@ int destination_visit_instants(struct destination *destination, const char *filt
  * of one followed by '%'. */
 int destination_visit_labels(struct destination *destination, const char *pattern,
                              instant_visitor *visit, void *data);
-/* `operation` is "commit", "precommit" or "abort". Repeats the request if it gets no response. */
+/* `operation` is "commit" or "precommit". Repeats the request if it gets no response. */
 int destination_end(struct destination *destination, const char *operation);
+/* Aborts in that way. The timeline shows the start of `reason`, which may be destination->msg.text. */
+int destination_abort(struct destination *destination, const char *reason);
 /* Commits a precommitted transaction in that way, unless its table has changed since (TG_REFUSED). */
 int destination_commit_unchanged(struct destination *destination);
-/* These two are about whichever transaction has the label. */
-int destination_is_precommitted(struct destination *destination, bool *is_precommitted);
-int destination_abort_label(struct destination *destination);
 
 #endif

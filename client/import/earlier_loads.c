@@ -100,7 +100,7 @@ static int check_loaded(struct search *search)
 
     if (search->last.version != 0)
         asked.label = search->last.label;
-    const int err = destination_check_loaded(&asked, true);
+    const int err = destination_check_loaded(&asked);
     search->destination->msg = asked.msg;
     return err;
 }

@@ -5,6 +5,9 @@
 
 #include <stdbool.h>
 
+/* The size of a client's digest of a transaction's input, with its NUL. It is opaque to the servers. */
+enum { INPUT_DIGEST_BYTES = 96 };
+
 /* The numbers are part of the snapshot and command formats. */
 enum txn_state {
     TXN_UNKNOWN = 0,

@@ -28,6 +28,10 @@ enum feature {
     FEATURE_REMOVE_LAGGING = 5,
     /* The leader has the coordinators hash their states, so that they can compare them. */
     FEATURE_STATE_HASHES = 5,
+    /* A transaction stores the digest that its client gives for its input. */
+    FEATURE_INPUT_DIGESTS = 5,
+    /* A client can begin a transaction that its next attempt may abort. */
+    FEATURE_PREEMPTION = 5,
 };
 
 /* Whether a cluster at `level` has the feature. A participant passes the level from a response of

@@ -51,7 +51,8 @@ enum backlog_action {
     F(ADDED(RECORD(commit_options)), commit_options)                                         \
     F(ADDED(RANGE(enum backlog_action, 0, BACKLOG_IGNORE)), on_backlog)                      \
     F(ADDED(UINT(uint32_t)), hold_ms_max) /* how much longer a rebucketing may defer it */   \
-    F(ADDED(CHARS(COMMIT_COMMENT_MAX + 1)), comment)
+    F(ADDED(CHARS(COMMIT_COMMENT_MAX + 1)), comment)                                         \
+    F(ADDED(CHARS(INPUT_DIGEST_BYTES)), input_digest)
 MESSAGE_DECLARE(msg_txn_begin, MSG_TXN_BEGIN_FIELDS);
 
 #define LOAD_PLAN_TABLET_FIELDS(F)                                                             \
@@ -236,12 +237,14 @@ MESSAGE_DECLARE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
 
 /* ---- MSG_TXN_2PC: a client's _stream_load_2pc request ---- */
 
+enum { ABORT_REASON_MAX = 200 }; /* bytes that are kept of a client's reason */
+
 #define MSG_TXN_2PC_FIELDS(F)                                                         \
     /* A random 128-bit idempotency key. */                                           \
     F(UINT(uint64_t), request_hi)                                                     \
     F(UINT(uint64_t), request_lo)                                                     \
     F(CHARS(NAME_BYTES), db)                                                          \
-    F(CHARS(32), operation)      /* begin, precommit, commit or abort */              \
+    F(CHARS(32), operation)      /* begin, precommit, commit, abort or preempt */     \
     F(CHARS(64), txn_text)       /* the txn_id header as received; "" if absent */    \
     F(CHARS(LABEL_BYTES), label) /* "" if absent */                                   \
     F(CHARS(NAME_BYTES), user)                                                        \
@@ -253,7 +256,10 @@ MESSAGE_DECLARE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
     F(ADDED(UINT(uint64_t)), epoch)                                                   \
     F(ADDED(RECORD(read_set)), reads)  /* for commit */                               \
     F(ADDED(CHARS(NAME_BYTES)), table) /* for begin: one that it will write, or "" */ \
-    F(ADDED(BOOL), wants_tables)       /* fill in reply.tables; the caller frees */
+    F(ADDED(BOOL), wants_tables)       /* fill in reply.tables; the caller frees */   \
+    F(ADDED(BOOL), is_preemptible)     /* for begin */                                \
+    F(ADDED(CHARS(INPUT_DIGEST_BYTES)), input_digest) /* for precommit and commit */  \
+    F(ADDED(CHARS(ABORT_REASON_MAX + 1)), reason)     /* for abort; "" for the default */
 MESSAGE_DECLARE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
 
 #define COMMITTED_TABLE_FIELDS(F) \

@@ -304,6 +304,12 @@ OPERATION(TXN_DISMISS, 128, step, op_dismiss_expired, .need = PRIV_LOAD,
         {"all", NULL, OP_SWITCH, .rule = OP_ONE_OF}},
     .columns = {{NULL, "remaining", RESULT_NUMBER}})
 
+/* What a client compares its input with, if the label has committed before. */
+OPERATION(LABEL, 140, step, op_label, .need = NEED_ANY,
+    .method = "GET", .path = "/api/{db}/{table}/_label",
+    .parameters = {
+        {"label", NULL, OP_TEXT, .rule = OP_REQUIRED, .min = 1, .max = LABEL_BYTES - 1}})
+
 /* ---- Freshness ---- */
 
 #define FRESHNESS_COLUMNS {{NULL, "due_in_s", RESULT_NUMBER}, {NULL, "incomplete", RESULT_NUMBER}}

@@ -13,10 +13,12 @@
 #include "common/base/doris_status.h"
 #include "common/base/json.h"
 #include "common/base/time_text.h"
+#include "common/base/utf8.h"
 #include "common/base/uuid.h"
 
 const char *const txn_2pc_header_names[TXN_HEADER_COUNT] = {
-    "txn_operation", "txn_id", "label", "timeout", "if_version", "if_unchanged_since", "overwrite"};
+    "txn_operation",      "txn_id",    "label",       "timeout", "if_version",
+    "if_unchanged_since", "overwrite", "preemptible", "digest",  "reason"};
 
 bool txn_label_is_valid(const char *label)
 {
@@ -31,6 +33,16 @@ bool txn_label_is_valid(const char *label)
 bool txn_label_is_plain(const char *label)
 {
     return txn_label_is_valid(label) && strchr(label, '+') == NULL;
+}
+
+int txn_digest_parse(const char *text, char digest[INPUT_DIGEST_BYTES], struct tg_errmsg *msg)
+{
+    if (!txn_label_is_valid(text) || strlen(text) >= INPUT_DIGEST_BYTES)
+        return tg_fail(msg, TG_INVALID,
+                       "header 'digest' must be 1 to %d letters, digits, '-', '_', ':' or '+'",
+                       INPUT_DIGEST_BYTES - 1);
+    strcpy(digest, text);
+    return 0;
 }
 
 void txn_2pc_set_error(struct msg_txn_2pc_reply *reply, const char *status, const char *text)
@@ -107,6 +119,52 @@ static bool parse_commit_options(const char *const *values, struct msg_txn_2pc *
     return true;
 }
 
+static bool parse_preemptible(const char *value, struct msg_txn_2pc *message,
+                              struct msg_txn_2pc_reply *reply)
+{
+    if (value == NULL || strcasecmp(value, "false") == 0)
+        return true;
+    if (strcasecmp(value, "true") != 0)
+        return refuse(reply, "INVALID_ARGUMENT", "header 'preemptible' must be true or false");
+    if (strcmp(message->operation, "begin") != 0)
+        return refuse(reply, "INVALID_ARGUMENT", "header 'preemptible' belongs on a begin");
+    message->is_preemptible = true;
+    return true;
+}
+
+static bool parse_digest(const char *value, struct msg_txn_2pc *message,
+                         struct msg_txn_2pc_reply *reply)
+{
+    struct tg_errmsg msg;
+
+    if (value == NULL)
+        return true;
+    if (strcmp(message->operation, "precommit") != 0 && strcmp(message->operation, "commit") != 0)
+        return refuse(reply, "INVALID_ARGUMENT",
+                      "header 'digest' belongs on a load, a precommit or a commit");
+    if (txn_digest_parse(value, message->input_digest, &msg) != 0)
+        return refuse(reply, "INVALID_ARGUMENT", "%s", msg.text);
+    return true;
+}
+
+/* Copies the start of a client's reason for an abort. A long or malformed one must not prevent the
+ * abort, so '?' stands for each control character, and for each byte that is not UTF-8. */
+static void copy_reason(const char *value, char reason[ABORT_REASON_MAX + 1])
+{
+    const size_t len = utf8_prefix_len(value, strlen(value), ABORT_REASON_MAX);
+
+    memcpy(reason, value, len);
+    reason[len] = '\0';
+    for (size_t at = 0; at < len;) {
+        const size_t n = utf8_char_len(reason + at, len - at);
+
+        if (n == 0 || iscntrl((unsigned char)reason[at]))
+            reason[at++] = '?';
+        else
+            at += n;
+    }
+}
+
 bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_headers *headers,
                      struct msg_txn_2pc *message, struct msg_txn_2pc_reply *reply)
 {
@@ -140,7 +198,11 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
     copy(message->label, sizeof message->label, label);
     copy(message->table, sizeof message->table, headers->table);
     message->wants_tables = true;
+    if (values[TXN_HEADER_REASON] != NULL)
+        copy_reason(values[TXN_HEADER_REASON], message->reason);
     return parse_commit_options(values, message, reply) &&
+           parse_preemptible(nonempty(values[TXN_HEADER_PREEMPTIBLE]), message, reply) &&
+           parse_digest(nonempty(values[TXN_HEADER_DIGEST]), message, reply) &&
            (!is_begin || parse_timeout(nonempty(values[TXN_HEADER_TIMEOUT]), message, reply));
 }
 
@@ -180,6 +242,11 @@ static void print_versions(struct json_writer *json, const struct msg_txn_2pc_re
         snprintf(key, sizeof key, "version.%s", reply->tables[i].name);
         print_number(json, key, reply->tables[i].version);
     }
+}
+
+const char *txn_2pc_response_headers(const struct msg_txn_2pc_reply *reply)
+{
+    return reply->cause == CAUSE_PREEMPTED ? "X-Tidegate-Cause: PREEMPTED\r\n" : NULL;
 }
 
 void txn_2pc_print(const struct msg_txn_2pc *message, const struct msg_txn_2pc_reply *reply,

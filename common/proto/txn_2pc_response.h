@@ -26,6 +26,9 @@ enum {
     TXN_HEADER_IF_VERSION,
     TXN_HEADER_IF_UNCHANGED_SINCE,
     TXN_HEADER_OVERWRITE,
+    TXN_HEADER_PREEMPTIBLE,
+    TXN_HEADER_DIGEST,
+    TXN_HEADER_REASON,
     TXN_HEADER_COUNT
 };
 extern const char *const txn_2pc_header_names[TXN_HEADER_COUNT];
@@ -49,6 +52,10 @@ void txn_2pc_set_error(struct msg_txn_2pc_reply *reply, const char *status, cons
 bool txn_label_is_valid(const char *label);
 /* Whether the label is valid and has no '+', as the name of a job must. */
 bool txn_label_is_plain(const char *label);
+/* Copies the value of the header `digest`, which has the characters of a label. Returns 0 or TG_INVALID. */
+int txn_digest_parse(const char *text, char digest[INPUT_DIGEST_BYTES], struct tg_errmsg *msg);
+/* Returns the header lines of the response, or NULL if it has none of its own. */
+const char *txn_2pc_response_headers(const struct msg_txn_2pc_reply *reply);
 /* Appends {"status": ..., "msg": ...} and a newline. A begin also reports txn_id and label, even if
  * the label was already taken. A commit reports "version", or "version.TABLE" for each of several
  * tables. All values are strings, because connectors parse the response into a string map. */

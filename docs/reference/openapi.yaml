@@ -64,6 +64,7 @@ paths:
           in: header
           schema: {type: string, enum: [off_mode, sync_mode, async_mode]}
         - {name: comment, in: header, description: Echoed in the response and shown in the timeline, schema: {type: string}}
+        - $ref: '#/components/parameters/digest'
         - name: format
           in: header
           schema:
@@ -218,6 +219,9 @@ paths:
         - $ref: '#/components/parameters/timeout'
         - $ref: '#/components/parameters/commit_if_version'
         - $ref: '#/components/parameters/if_unchanged_since'
+        - $ref: '#/components/parameters/preemptible'
+        - $ref: '#/components/parameters/digest'
+        - $ref: '#/components/parameters/reason'
       responses:
         '200': {$ref: '#/components/responses/TransactionResult'}
         default: {$ref: '#/components/responses/Error'}
@@ -238,6 +242,9 @@ paths:
         - $ref: '#/components/parameters/timeout'
         - $ref: '#/components/parameters/commit_if_version'
         - $ref: '#/components/parameters/if_unchanged_since'
+        - $ref: '#/components/parameters/preemptible'
+        - $ref: '#/components/parameters/digest'
+        - $ref: '#/components/parameters/reason'
       responses:
         '200': {$ref: '#/components/responses/TransactionResult'}
         default: {$ref: '#/components/responses/Error'}
@@ -268,6 +275,38 @@ paths:
                         anyOf:
                           - $ref: '#/components/schemas/TransactionState'
                           - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_label:
+    get:
+      operationId: describeLabel
+      tags: [Loads]
+      summary: Get what a label has stored in a table
+      description: A committed label gets FINISHED or an error, like a load into this table.
+      x-requires: [ANY]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - {name: label, in: query, required: true, schema: {type: string, minLength: 1, maxLength: 128}, example: unused}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        type: object
+                        required: [state]
+                        properties:
+                          state: {type: string, enum: [UNKNOWN, PREPARE, PRECOMMITTED, FINISHED, ABORTED]}
+                          txn: {type: integer, format: int64}
+                          version: {type: integer, format: int64}
+                          rows: {type: integer, format: int64}
+                          bytes: {type: integer, format: int64, description: As received}
+                          digest: {type: string}
         default: {$ref: '#/components/responses/Error'}
 
   /api/{db}/_dismiss:
@@ -2650,11 +2689,26 @@ components:
       in: query
       description: The next_cursor of the previous response
       schema: {type: string}
+    digest:
+      name: digest
+      in: header
+      description: Identifies the input. The transaction stores the last one that a load, its precommit or its commit gives
+      schema: {type: string, pattern: '^[-_A-Za-z0-9:+]{1,95}$'}
+    preemptible:
+      name: preemptible
+      in: header
+      description: For begin. The same user may then abort the transaction with the operation preempt
+      schema: {type: boolean}
+    reason:
+      name: reason
+      in: header
+      description: For abort. The timeline shows its start
+      schema: {type: string}
     txn_operation:
       name: txn_operation
       in: header
       required: true
-      schema: {type: string, enum: [begin, precommit, commit, abort]}
+      schema: {type: string, enum: [begin, precommit, commit, abort, preempt]}
       example: begin
     txn_id:
       name: txn_id

@@ -110,6 +110,7 @@ static int read_transaction(const struct reader *r)
     const char *two_phase = header(r, "two_phase_commit");
     const char *txn = header(r, "txn_id");
     const char *comment = header(r, "comment");
+    const char *digest = header(r, "digest");
 
     /* Doris treats "True" as false, which would publish rows that should wait for a commit. */
     o->two_phase_commit = two_phase != NULL && strcmp(two_phase, "true") == 0;
@@ -119,6 +120,8 @@ static int read_transaction(const struct reader *r)
                        two_phase);
     if (comment != NULL)
         snprintf(o->comment, sizeof o->comment, "%s", comment);
+    if (digest != NULL && txn_digest_parse(digest, o->input_digest, r->msg) != 0)
+        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "%s", r->msg->text);
     if (txn == NULL)
         return 0;
     uint64_t id;

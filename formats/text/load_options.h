@@ -14,6 +14,7 @@
 #include "common/catalog/exactness.h"
 #include "common/catalog/message_part.h"
 #include "common/catalog/table_zones.h"
+#include "common/catalog/txn.h"
 #include "common/types/ids.h"
 #include "common/types/time_zone.h"
 #include "formats/text/csv_format.h"
@@ -45,6 +46,7 @@ enum {
 struct load_options {
     char label[LABEL_BYTES]; /* from the header, else default_label; may be "" with txn_id */
     char comment[LOAD_COMMENT_MAX];
+    char input_digest[INPUT_DIGEST_BYTES]; /* the client's, or "" */
     enum load_format format;
     bool is_parquet; /* with LOAD_ARROW: a converter makes the stream from each file */
     enum load_compression compression;

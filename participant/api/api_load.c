@@ -550,7 +550,8 @@ static void respond_2pc(struct http_exchange *exchange, const struct msg_txn_2pc
     if (strcmp(reply->status, "Success") != 0)
         access_entry_fail(http_exchange_access(exchange), reply->cause);
     txn_2pc_print(message, reply, &body);
-    http_exchange_respond(exchange, 200, API_JSON, NULL, body.data, body.len);
+    http_exchange_respond(exchange, 200, API_JSON, txn_2pc_response_headers(reply), body.data,
+                          body.len);
     buf_close(&body);
 }
 

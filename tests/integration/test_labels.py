@@ -491,3 +491,66 @@ def test_second_night_of_a_flink_job(cluster, options):
             assert text in error
         (refusal,) = user.get("_load_errors").json()["data"]["loads"]
         assert "more than label_keep_s ago" in refusal["message"]
+
+
+@pytest.mark.parametrize("archive_after_s", [3600, 0])
+def test_digest(cluster, archive_after_s):
+    c = start(cluster, [f"archive_after_s={archive_after_s}"], ["load_lease_rate=1"])
+    for i in range(5):  # the last ones have a lease
+        c.load_ok("t", b"1\n2\n", {"label": f"load{i}", "digest": f"sha:{i}"})
+    for label, of_precommit, of_commit in ("a", "", ""), ("b", "pre", ""), ("c", "pre", "x" * 95):
+        txn = str(c.begin(label))
+        for table in "t", "u":
+            c.load_ok(table, b"1\n", {"txn_id": txn, "two_phase_commit": "true", "digest": table})
+        for operation, digest in ("precommit", of_precommit), ("commit", of_commit):
+            response = c.two_phase({"txn_operation": operation, "txn_id": txn, "digest": digest})
+            assert response["status"] == "Success"
+        c.two_phase({"txn_operation": "commit", "txn_id": txn, "digest": "too-late"})
+    c.load_ok("t", b"1\n", {"label": "none"})
+    if archive_after_s == 0:
+        wait_archived(c)
+
+    def describe(label, table="t"):
+        return tide.request(c.address(), "GET", f"/api/d/{table}/_label?label={label}").json()
+
+    found = describe("load4")["data"]
+    assert found | {"txn": 0} == dict(
+        state="FINISHED", txn=0, version=5, rows=2, bytes=4, digest="sha:4"
+    )
+    digests = [describe(label)["data"].get("digest") for label in ("a", "b", "c", "none")]
+    assert digests == ["u", "pre", "x" * 95, None]
+    assert describe("unused")["data"] == {"state": "UNKNOWN"}
+    assert OTHER_TABLE in describe("load0", "u")["data"]
+    other = User(c, "ann", "LOAD_PRIV ON d.u")
+    assert "sha:" not in other.get("d/u/_label?label=load0").text()
+    for digest in "x" * 96, "a b":
+        tide.assert_load_failed(c.load("t", b"1\n", {"digest": digest}), "header 'digest' must be")
+    assert "belongs on a load" in c.two_phase({"txn_operation": "begin", "digest": "x"})["msg"]
+
+
+def test_preemption(cluster):
+    c = start(cluster)
+    ann = User(c, "ann", "LOAD_PRIV ON d.*")
+
+    def request(operation, txn, auth=tide.AUTH):
+        headers = {"txn_operation": operation, "txn_id": str(txn)}
+        return tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", headers, auth=auth)
+
+    for txn in c.begin("open"), c.precommit("t", b"1\n", {"label": "of-a-connector"}):
+        assert "not begun as preemptible" in request("preempt", txn).json()["msg"]
+    first = c.begin("job", preemptible="true")
+    ann.get("d/t/_schema")  # until the node knows the user
+    assert "another user began it" in request("preempt", first, ann.auth).json()["msg"]
+    assert request("precommit", first).json()["status"] == "Success"
+    assert request("preempt", first).json()["status"] == "Success"
+
+    second = c.begin("job", preemptible="true")
+    assert "already aborted" in request("preempt", first).json()["msg"]  # a late repetition
+    assert "preempted by a later attempt" in request("commit", first).json()["msg"]
+    assert request("abort", first).headers["x-tidegate-cause"] == "PREEMPTED"
+    c.commit(second)
+    assert "could not abort" in request("preempt", second).json()["msg"]
+    assert [c.load_state(label) for label in ("open", "of-a-connector")] == [
+        "PREPARE",
+        "PRECOMMITTED",
+    ]

@@ -176,22 +176,38 @@ def test_run_after_a_crash_during_the_check(c):
 
     crash("good.csv", "more.csv")
     output = tool(c, "load", "d.t", "good.csv", "more.csv", "--check", NEGATIVE)
-    assert "replacing an earlier precommit" in output and "Check passed" in output
+    assert "aborted an earlier attempt" in output and "Check passed" in output
     assert (keys(c), waiting(c)) == ([1, 2, 3], [])
 
-    # A label of the user's says nothing about the rows, so they are neither committed nor discarded.
     crash("bad.csv", "--label", "run+1")
-    again = "load", "d.t", "good.csv", "--label", "run+1", "--check", NEGATIVE
-    assert "`tidegate txn abort --db d --label run+1`" in tool(c, *again, status=1)
-    assert (keys(c), waiting(c)) == ([1, 2, 3], ["run+1"])
+    assert "aborted an earlier attempt" in tool(c, "load", "d.t", "good.csv", "--label", "run+1")
+    assert (keys(c), waiting(c)) == ([1, 2, 3], [])
 
 
-def test_load_that_replaces_a_precommit_evolves_the_table(c, tmp_path):
-    (tmp_path / "wide.csv").write_text("k,v,w\n2,20,7\n")
-    tool(c, "load", "d.t", "wide.csv", "--two-phase", "--ignore-unknown")
-    flags = "--evolve", "--lenient", "--check", NEGATIVE
-    assert "replacing an earlier precommit" in tool(c, "load", "d.t", "wide.csv", *flags)
-    assert tool(c, "get", "d.t", "-f", "csv", 2) == "2,20,7\n"
+@pytest.mark.parametrize("flags", [[], ["--label", "run"]])
+def test_precommit_for_a_review_is_not_preempted(c, flags):
+    load = "load", "d.t", "good.csv", "--check", NEGATIVE, *flags
+    tool(c, *load, "--two-phase")
+    (label,) = waiting(c)
+    assert f"`tidegate txn abort --db d --label {label}`" in tool(c, *load, status=1)
+    assert (keys(c), waiting(c)) == ([1], [label])
+
+
+def test_preempted_run_fails_and_the_next_evolves_the_table(c, tmp_path):
+    (tmp_path / "wide.csv").write_text("k,v,w\n3,30,7\n")
+    with held_in_check(c, "good.csv", "--label", "run") as process:
+        process.send_signal(signal.SIGSTOP)
+    assert "aborted an earlier" in tool(c, "load", "d.t", "wide.csv", "--evolve", "--label", "run")
+    process.send_signal(signal.SIGCONT)
+    code, output = outcome(process)
+    assert code == 1 and "preempted by a later attempt" in output
+    assert c.scan("t") == [["1", "10", "\\N"], ["3", "30", "7"]]
+
+
+def test_timeline_names_the_check(c):
+    tool(c, "load", "d.t", "bad.csv", "--check", "SELECT *\nFROM t WHERE v < 0", status=1)
+    (instant,) = c.status("/api/d/t/_timeline?action=rollback")["instants"]
+    assert instant["reason"] == f"check failed: {NEGATIVE}"
 
 
 def test_commands_read_a_precommit(c):

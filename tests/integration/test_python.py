@@ -121,7 +121,7 @@ def test_label_of_a_corrected_batch(c, client, t, in_transaction, caplog):
     rows = frame(1, 2, width=200_000)  # several chunks of a body
     assert not load(reader(rows), comment="é" * 200)
     (instant,) = c.status(f"/api/d/{t[2:]}/_timeline?version=1")["instants"]
-    assert instant["comment"].startswith("é" * 100)
+    assert instant["comment"] == "é" * 128
     for same in rows, [rows[:1], rows[1:]], lambda: reader(rows), rows.select(["s", "k"]):
         assert load(same, timeout=99)
     corrected = frame(1, 3, width=200_000)
@@ -147,13 +147,13 @@ def test_label_of_the_command_is_not_shared(c, client, t, tmp_path):
     (path := tmp_path / "rows.csv").write_text("k,s\n1,x\n")
     command = "tidegate", "load", "--url", c.address(), t, path
     tide.run(*command, "--label=of-command")
-    with pytest.raises(tidegate.RequestError, match="the command tidegate load has stored files"):
+    with pytest.raises(tidegate.RequestError, match="such as the command tidegate load"):
         client.load(t, frame(2), label="of-command")
-    with pytest.raises(tidegate.RequestError, match="the command tidegate load has stored files"):
+    with pytest.raises(tidegate.RequestError, match="such as the command tidegate load"):
         with client.transaction("d", label="of-command") as txn:
             txn.load(t, frame(2))
     client.load(t, frame(3), label="of-python")
-    assert "the Python package has stored" in tide.run(*command, "--label=of-python", status=1)
+    assert "such as the Python package" in tide.run(*command, "--label=of-python", status=1)
     assert keys(client, t) == [1, 3]
 
 
@@ -167,18 +167,24 @@ def test_label_follows_a_renamed_table(c, client, t):
 
 
 def test_label_of_a_long_stream(client, t, monkeypatch):
-    """A load sends its comment before the rows, and a transaction after them."""
     monkeypatch.setattr("tidegate._input.KEPT_BYTES_MAX", 1 << 19)
     rows, corrected = (frame(*range(9), last, width=200_000) for last in (9, 10))
-    for is_repeated in False, True:
-        assert client.load(t, reader(rows), label="long").repeated == is_repeated
+    for data, is_repeated in (reader(rows), False), (reader(rows), True), (rows, True):
+        result = client.load(t, data, label="long")
+        assert (result.repeated, result.rows, result.version) == (is_repeated, 10, 1)
+    for data in reader(corrected), corrected:
+        with pytest.raises(tidegate.RequestError, match="an earlier batch"):
+            client.load(t, data, label="long")
     assert keys(client, t) == list(range(10))
-    assert client.load(t, rows, label="long").repeated
-    with client.transaction("d", label="long-txn") as txn:
-        txn.load(t, reader(rows))
-    assert client.load(t, reader(rows), label="long-txn").repeated
-    with pytest.raises(tidegate.RequestError, match="an earlier batch"):
-        client.load(t, reader(corrected), label="long-txn")
+
+
+def test_label_of_release_0_4(c, client, t, caplog):
+    """That release had its digest in the comment."""
+    c.load_ok(t[2:], "1\tx\n", {"label": "of-0-4", "comment": "[data 0123456789abcdef]"})
+    assert client.load(t, frame(1), label="of-0-4").repeated
+    assert "could not be compared" in caplog.text
+    with pytest.raises(tidegate.RequestError, match="has stored 1 rows"):
+        client.load(t, frame(1, 2), label="of-0-4")
 
 
 def test_overwrite_of_written_partitions(client, t):
@@ -198,25 +204,6 @@ def test_overwrite_of_written_partitions(client, t):
         txn.load(parted, {"k": [2]}, **star)
     for table in plain, parted:
         assert sorted(client.read(table)["k"].to_pylist()) == [1, 2]
-
-
-@pytest.mark.parametrize(
-    "options, expected",
-    [
-        ({"overwrite": True}, [{"k": 2, "s": None}]),
-        ({"partial_columns": True, "columns": "k"}, [{"k": 1, "s": "x"}, {"k": 2, "s": "x"}]),
-        ({"merge_type": "DELETE", "if_version": 1}, [{"k": 1, "s": "x"}]),
-    ],
-)
-def test_digest_of_a_transaction_changes_no_rows(client, t, options, expected):
-    table = f"{t}_unique"
-    client.load(
-        table, frame(1, 2, width=1), create=True, key="k", partial_columns=True, columns="k,s"
-    )
-    with client.transaction("d", label=table[2:]) as txn:
-        txn.load(table, {"k": [2]}, **options)
-        txn.precommit()
-    assert client.read(table, order="key").to_pylist() == expected
 
 
 def test_transaction_with_a_label_loads_a_range_index(c, client):
@@ -239,13 +226,43 @@ def test_label_after_a_truncation(client, t):
 
 @pytest.mark.parametrize("state", ["RUNNING", "PRECOMMITTED"])
 def test_label_of_an_unfinished_transaction(c, client, t, state):
-    with client.transaction("d") as txn, tidegate.connect(c.address(), retry_for=0) as other:
+    txn = client.transaction("d")  # without a block, it is not preemptible
+    txn.load(t, frame(1))
+    if state == "PRECOMMITTED":
+        txn.precommit()
+    advice = f"is {state}; .* run: tidegate txn abort --db d --txn {txn.id}$"
+    with tidegate.connect(c.address(), retry_for=0) as other:
+        for data in frame(1), reader(frame(1)):
+            with pytest.raises(tidegate.UnavailableError, match=advice):
+                other.load(t, data, label=txn.label)
+    txn.commit()
+
+
+@pytest.mark.parametrize("is_precommitted", [False, True])
+@pytest.mark.parametrize("data", [frame, lambda k: reader(frame(k))], ids=["frame", "stream"])
+def test_next_attempt_preempts_a_block(c, client, t, is_precommitted, data):
+    with pytest.raises(tidegate.RequestError, match="preempted by a later attempt"):
+        with client.transaction("d", label=t[2:]) as txn:
+            txn.load(t, frame(1))
+            if is_precommitted:
+                txn.precommit()
+            with tidegate.connect(c.address(), retry_for=0) as other:
+                assert not other.load(t, data(2), label=t[2:]).repeated
+    assert (txn.state, keys(client, t)) == ("aborted", [2])
+
+
+def test_timeline_has_the_reason_for_an_abort(c, client, t):
+    for is_precommitted in False, True:
+        with pytest.raises(ValueError), client.transaction("d") as txn:
+            txn.load(t, frame(1))
+            if is_precommitted:
+                txn.precommit()
+            raise ValueError("prices\nbelow 0 €")
+    with client.transaction("d") as txn:
         txn.load(t, frame(1))
-        if state == "PRECOMMITTED":
-            txn.precommit()
-        advice = f"is {state}; .* run: tidegate txn abort --db d --txn {txn.id}$"
-        with pytest.raises(tidegate.UnavailableError, match=advice):
-            other.load(t, frame(1), label=txn.label)
+        txn.abort("too few rows")
+    reasons = [i["reason"] for i in c.status(f"/api/d/{t[2:]}/_timeline")["instants"]]
+    assert reasons == ["too few rows", "ValueError: prices below 0 ?", "ValueError"]
 
 
 def test_check_of_the_wrong_table(c, client, t):
@@ -379,8 +396,8 @@ def test_transaction_with_a_committed_label(client, c, t):
     for changed, error in [
         (loads[1:2], "an earlier batch"),
         (((t, frame(3)), (other, frame(2)), loads[2]), "an earlier batch"),
-        (loads[:2], f"3 rows in {t}, but this transaction has 1"),
-        ((*loads, (other, frame(6))), f"1 rows in {other}, but this transaction has 2"),
+        (loads[:2], f"3 rows as version 2 of {t}, but this input has 1"),
+        ((*loads, (other, frame(6))), f"1 rows as version 1 of {other}, but this input has 2"),
         ((*loads, (unrelated, frame(6))), "did not load the same table"),
     ]:
         with pytest.raises(tidegate.RequestError, match=error):

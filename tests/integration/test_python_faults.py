@@ -142,24 +142,50 @@ def test_transaction_is_repeated(c, proxy, client, t, label, lose):
 
 def test_digest_survives_retries(proxy, client, t):
     proxy.lose_response(LOAD)
-    assert client.load(t, reader(frame(1)), label="retried").repeated
+    assert client.load(t, frame(1), label="retried").repeated
+    proxy.lose_response(LOAD)
+    proxy.lose_response(b"txn_operation: commit")
+    assert client.load(t, reader(frame(4)), label="streamed").version == 2
     with client.transaction("d", label="restarted") as txn:
         txn.load(t, frame(2))
-        proxy.lose_response(b"comment=")
         body = b'{"status": "Fail", "msg": "Failed to commit txn"}'  # so it starts once more
         refusal = b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body)
         proxy.edit_response(b"txn_operation: precommit", lambda _: refusal)
         txn.precommit()
-    for label in "retried", "restarted":
+    for label in "retried", "streamed", "restarted":
         with pytest.raises(tidegate.RequestError, match="an earlier batch"):
             client.load(t, frame(3), label=label)
-    assert keys(client, t) == [1, 2]
+    assert keys(client, t) == [1, 2, 4]
+
+
+def test_preempted_transaction_does_not_begin_again(c, proxy, client, t):
+    """It loses a response, so it does not learn of the abort from its load. The label is free again."""
+
+    def next_attempt(_):
+        with tidegate.connect(c.address()).transaction("d", label="preempted") as later:
+            later.abort()
+        return b""
+
+    with pytest.raises(tidegate.RequestError, match="preempted by a later attempt"):
+        with client.transaction("d", label="preempted") as txn:
+            proxy.edit_response(LOAD, next_attempt)
+            txn.load(t, frame(1))
+    assert (c.load_state("preempted"), keys(client, t)) == ("ABORTED", [])
+
+
+def test_label_cannot_be_compared_by_an_earlier_release(proxy, client, t):
+    client.load(t, frame(1), label="earlier")
+    proxy.edit_response(
+        b"/_label", lambda _: b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n"
+    )
+    with pytest.raises(tidegate.RequestError, match="when all coordinators are upgraded"):
+        client.load(t, frame(2), label="earlier")
 
 
 def test_digest_cannot_be_read(proxy, t):
     client = tidegate.connect(proxy.address, retry_for=0.1)
     proxy.lose_response(LOAD)
-    proxy.lose_response(b"/_timeline", stays_down=True)
+    proxy.lose_response(b"/_label", stays_down=True)
     with pytest.raises(tidegate.OutcomeUnknownError):  # UnavailableError would deny the commit
         client.load(t, frame(1), label="unread")
 

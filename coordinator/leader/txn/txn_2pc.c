@@ -30,6 +30,11 @@ refuse(struct msg_txn_2pc_reply *reply, const char *status, const char *format, 
 
 static bool find_operation(const struct msg_txn_2pc *message, struct txn_2pc_target *target)
 {
+    target->preempts = strcmp(message->operation, "preempt") == 0;
+    if (target->preempts) {
+        target->operation = TXN_2PC_ABORT;
+        return true;
+    }
     for (size_t i = 0; i < sizeof operation_names / sizeof operation_names[0]; i++)
         if (strcmp(message->operation, operation_names[i]) == 0) {
             target->operation = (enum txn_2pc_operation)i;
@@ -129,6 +134,9 @@ bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *messag
     if (!find_operation(message, target))
         return refuse(reply, "INTERNAL_ERROR",
                       "transaction operation should be 'commit' or 'abort'");
+    if (target->preempts && !state_has(state, FEATURE_PREEMPTION))
+        return refuse(reply, "ANALYSIS_ERROR",
+                      DORIS_RELAYED "no transaction is preemptible until all nodes are upgraded");
     db = catalog_database(&state->catalog, message->db);
     if (target->operation == TXN_2PC_BEGIN) {
         if (message->label[0] == 0)
@@ -156,11 +164,62 @@ bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *messag
     return txn_2pc_resolve_label(state, message, txn, target, reply) && !target->needs_search;
 }
 
+static void make_begin(const struct state *state, const struct msg_txn_2pc *message,
+                       struct command_begin *begin)
+{
+    /* The high bit keeps the key above the ids of loads, which heartbeats list while they run. */
+    begin->key = message->node != 0
+                     ? (struct request_key){message->node, message->epoch,
+                                            message->request_lo | UINT64_C(1) << 63}
+                     : (struct request_key){0, message->request_hi, message->request_lo};
+    memcpy(begin->db, message->db, sizeof begin->db);
+    memcpy(begin->label, message->label, sizeof begin->label);
+    memcpy(begin->user, message->user, sizeof begin->user);
+    begin->two_phase = true;
+    begin->acknowledges_loads = message->node == 0 && state_has(state, FEATURE_ACKNOWLEDGED_LOADS);
+    begin->is_preemptible = message->is_preemptible && state_has(state, FEATURE_PREEMPTION);
+    begin->timeout_ms =
+        message->timeout_ms != 0 ? message->timeout_ms : state->limits.prepare_timeout_ms;
+}
+
+static const char *abort_reason(const struct msg_txn_2pc *message,
+                                const struct txn_2pc_target *target)
+{
+    if (target->preempts)
+        return "preempted by a later attempt with the same label";
+    return message->reason[0] != '\0' ? message->reason : "User Abort";
+}
+
+void txn_2pc_make_command(const struct state *state, const struct msg_txn_2pc *message,
+                          const struct txn_2pc_target *target, struct command *command)
+{
+    static const enum command_type types[] = {COMMAND_TXN_BEGIN, COMMAND_TXN_PRECOMMIT,
+                                              COMMAND_TXN_COMMIT, COMMAND_TXN_ABORT};
+    struct command_finish *finish = &command->finish;
+
+    command->type = types[target->operation];
+    if (target->operation == TXN_2PC_BEGIN) {
+        make_begin(state, message, &command->begin);
+        return;
+    }
+    memcpy(command->user, message->user, sizeof message->user);
+    finish->key = (struct request_key){0, message->request_hi, message->request_lo};
+    finish->txn = target->txn;
+    finish->db = target->db;
+    finish->condition = message->condition;
+    finish->preempts = target->preempts;
+    read_set_assign(&finish->reads, &message->reads);
+    if (target->operation == TXN_2PC_ABORT)
+        snprintf(finish->reason, sizeof finish->reason, "%s", abort_reason(message, target));
+    else if (state_has(state, FEATURE_INPUT_DIGESTS))
+        memcpy(finish->input_digest, message->input_digest, sizeof finish->input_digest);
+}
+
 void txn_2pc_format_response(const struct msg_txn_2pc *message, const struct txn_2pc_target *target,
                              int err, const char *error_message, txn_id txn,
                              struct msg_txn_2pc_reply *reply)
 {
-    const char *operation = operation_names[target->operation];
+    const char *operation = target->preempts ? "preempt" : operation_names[target->operation];
 
     memset(reply, 0, sizeof *reply);
     reply->txn = txn;

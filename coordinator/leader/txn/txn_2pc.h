@@ -7,12 +7,14 @@
 #include <stdbool.h>
 
 #include "common/proto/msg_txn.h"
+#include "coordinator/machine/apply/command.h"
 #include "coordinator/machine/state/state.h"
 
 enum txn_2pc_operation { TXN_2PC_BEGIN, TXN_2PC_PRECOMMIT, TXN_2PC_COMMIT, TXN_2PC_ABORT };
 
 struct txn_2pc_target {
     enum txn_2pc_operation operation;
+    bool preempts; /* an abort that was sent as the operation "preempt" */
     db_id db;
     bool by_id;
     bool needs_search; /* the result depends on the label's archived transactions, if any */
@@ -27,6 +29,9 @@ bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *messag
 bool txn_2pc_resolve_label(const struct state *state, const struct msg_txn_2pc *message,
                            const struct txn *txn, struct txn_2pc_target *target,
                            struct msg_txn_2pc_reply *reply);
+/* Fills in the zeroed command for a resolved request. */
+void txn_2pc_make_command(const struct state *state, const struct msg_txn_2pc *message,
+                          const struct txn_2pc_target *target, struct command *command);
 /* Formats the response to an applied command. err and error_message are 0 and "" on success. */
 void txn_2pc_format_response(const struct msg_txn_2pc *message, const struct txn_2pc_target *target,
                              int err, const char *error_message, txn_id txn,

@@ -560,6 +560,13 @@ static struct commit_options options_of(const struct msg_txn_begin *message)
     return options;
 }
 
+static void copy_digest(const struct state *state, const struct msg_txn_begin *message,
+                        char digest[INPUT_DIGEST_BYTES])
+{
+    if (state_has(state, FEATURE_INPUT_DIGESTS))
+        memcpy(digest, message->input_digest, INPUT_DIGEST_BYTES);
+}
+
 static void copy_begin(const struct state *state, const struct msg_txn_begin *message,
                        struct command_begin *begin)
 {
@@ -570,6 +577,7 @@ static void copy_begin(const struct state *state, const struct msg_txn_begin *me
     memcpy(begin->user, message->user, sizeof begin->user);
     begin->two_phase = message->two_phase;
     begin->commit_options = options_of(message);
+    copy_digest(state, message, begin->input_digest);
     begin->timeout_ms =
         message->timeout_ms != 0 ? message->timeout_ms : state->limits.prepare_timeout_ms;
 }
@@ -587,6 +595,7 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
         memcpy(call->command.user, message->user, sizeof message->user);
         memcpy(call->command.load_start.db, message->db, sizeof message->db);
         memcpy(call->command.load_start.table, message->table, sizeof message->table);
+        copy_digest(state_of(call), message, call->command.load_start.input_digest);
     } else {
         call = open_call(m, done, data, COMMAND_TXN_BEGIN);
         copy_begin(state_of(call), message, &call->command.begin);
@@ -1001,41 +1010,8 @@ static void respond_to_2pc(struct txn_call *call, const struct apply_result *res
 
 static void propose_2pc(struct txn_call *call)
 {
-    static const enum command_type types[] = {COMMAND_TXN_BEGIN, COMMAND_TXN_PRECOMMIT,
-                                              COMMAND_TXN_COMMIT, COMMAND_TXN_ABORT};
-    const struct msg_txn_2pc *message = &call->message;
-    struct request_key key = {0, message->request_hi, message->request_lo};
-
-    call->command.type = types[call->target.operation];
+    txn_2pc_make_command(state_of(call), &call->message, &call->target, &call->command);
     call->txn = call->target.txn;
-    if (call->target.operation == TXN_2PC_BEGIN) {
-        struct command_begin *begin = &call->command.begin;
-
-        /* The high bit keeps it above the ids of loads, which heartbeats list while they run. */
-        if (message->node != 0)
-            key = (struct request_key){message->node, message->epoch,
-                                       key.request | UINT64_C(1) << 63};
-        begin->key = key;
-        memcpy(begin->db, message->db, sizeof begin->db);
-        memcpy(begin->label, message->label, sizeof begin->label);
-        memcpy(begin->user, message->user, sizeof begin->user);
-        begin->two_phase = true;
-        begin->acknowledges_loads =
-            message->node == 0 && state_has(state_of(call), FEATURE_ACKNOWLEDGED_LOADS);
-        begin->timeout_ms = message->timeout_ms != 0 ? message->timeout_ms
-                                                     : state_of(call)->limits.prepare_timeout_ms;
-    } else {
-        struct command_finish *finish = &call->command.finish;
-
-        memcpy(call->command.user, message->user, sizeof message->user);
-        finish->key = key;
-        finish->txn = call->target.txn;
-        finish->db = call->target.db;
-        finish->condition = message->condition;
-        read_set_assign(&finish->reads, &message->reads);
-        if (call->target.operation == TXN_2PC_ABORT)
-            snprintf(finish->reason, sizeof finish->reason, "User Abort");
-    }
     call->respond = respond_to_2pc;
     call->arrived_ms = clock_monotonic_ms(call->manager->clock);
     if (call->target.operation == TXN_2PC_BEGIN)

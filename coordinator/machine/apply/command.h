@@ -309,25 +309,28 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
 
 /* TXN_BEGIN also starts the first load, unless table is "" (an explicit transaction). The leader
  * has checked that no finished transaction up to position label_free_until holds the label. */
-#define COMMAND_BEGIN_FIELDS(F)                      \
-    F(INLINE(request_key), key)                      \
-    F(CHARS(NAME_BYTES), db)                         \
-    F(CHARS(NAME_BYTES), table)                      \
-    F(CHARS(LABEL_BYTES), label)                     \
-    F(CHARS(NAME_BYTES), user)                       \
-    F(BOOL, two_phase)                               \
-    F(UINT(uint64_t), timeout_ms)                    \
-    F(ADDED(UINT(uint64_t)), label_free_until)       \
-    F(ADDED(RECORD(commit_options)), commit_options) \
-    F(SINCE(5, BOOL), acknowledges_loads) /* as in struct txn */
+#define COMMAND_BEGIN_FIELDS(F)                                                         \
+    F(INLINE(request_key), key)                                                         \
+    F(CHARS(NAME_BYTES), db)                                                            \
+    F(CHARS(NAME_BYTES), table)                                                         \
+    F(CHARS(LABEL_BYTES), label)                                                        \
+    F(CHARS(NAME_BYTES), user)                                                          \
+    F(BOOL, two_phase)                                                                  \
+    F(UINT(uint64_t), timeout_ms)                                                       \
+    F(ADDED(UINT(uint64_t)), label_free_until)                                          \
+    F(ADDED(RECORD(commit_options)), commit_options)                                    \
+    F(SINCE(5, BOOL), acknowledges_loads) /* this and the next two: as in struct txn */ \
+    F(SINCE(5, BOOL), is_preemptible)                                                   \
+    F(SINCE(5, CHARS(INPUT_DIGEST_BYTES)), input_digest)
 
 /* LOAD_START adds a load to an explicit transaction. */
-#define COMMAND_LOAD_START_FIELDS(F) \
-    F(INLINE(request_key), key)      \
-    F(UINT(txn_id), txn)             \
-    F(CHARS(NAME_BYTES), db)         \
-    F(CHARS(NAME_BYTES), table)      \
-    F(ADDED(RECORD(commit_options)), commit_options)
+#define COMMAND_LOAD_START_FIELDS(F)                 \
+    F(INLINE(request_key), key)                      \
+    F(UINT(txn_id), txn)                             \
+    F(CHARS(NAME_BYTES), db)                         \
+    F(CHARS(NAME_BYTES), table)                      \
+    F(ADDED(RECORD(commit_options)), commit_options) \
+    F(SINCE(5, CHARS(INPUT_DIGEST_BYTES)), input_digest)
 
 /* The participants that the leader expects not to respond. If `known` is false, a transaction
  * becomes visible only when it is published. */
@@ -366,17 +369,19 @@ RECORD_DECLARE(reachability, REACHABILITY_FIELDS);
 /* With a nonzero expect_state the command is a compare-and-set (rule 8: automatic aborts are
  * compare-and-set): it applies only if the transaction is still in that state, as set by command
  * number expect_seq. */
-#define COMMAND_FINISH_FIELDS(F)                                                    \
-    F(UINT(txn_id), txn)                                                            \
-    F(UINT(db_id), db)          /* if nonzero, the transaction must belong to it */ \
-    F(INLINE(request_key), key) /* zero unless a client asked */                    \
-    F(RANGE(enum txn_state, TXN_UNKNOWN, TXN_PRECOMMITTED), expect_state)           \
-    F(UINT(uint64_t), expect_seq)                                                   \
-    F(CHARS(COMMAND_REASON_BYTES), reason)          /* TXN_ABORT */                 \
-    F(ADDED(RECORD(commit_condition)), condition)   /* TXN_COMMIT */                \
-    F(SINCE(2, RECORD(reachability)), reachability) /* TXN_COMMIT */                \
-    F(SINCE(3, RECORD(read_set)), reads)            /* TXN_COMMIT */                \
-    F(SINCE(5, BOOL), is_timeout)                   /* TXN_ABORT: the time for PREPARE is over */
+#define COMMAND_FINISH_FIELDS(F)                                                                  \
+    F(UINT(txn_id), txn)                                                                          \
+    F(UINT(db_id), db)          /* if nonzero, the transaction must belong to it */               \
+    F(INLINE(request_key), key) /* zero unless a client asked */                                  \
+    F(RANGE(enum txn_state, TXN_UNKNOWN, TXN_PRECOMMITTED), expect_state)                         \
+    F(UINT(uint64_t), expect_seq)                                                                 \
+    F(CHARS(COMMAND_REASON_BYTES), reason)          /* TXN_ABORT */                               \
+    F(ADDED(RECORD(commit_condition)), condition)   /* TXN_COMMIT */                              \
+    F(SINCE(2, RECORD(reachability)), reachability) /* TXN_COMMIT */                              \
+    F(SINCE(3, RECORD(read_set)), reads)            /* TXN_COMMIT */                              \
+    F(SINCE(5, BOOL), is_timeout)                   /* TXN_ABORT: the time for PREPARE is over */ \
+    F(SINCE(5, BOOL), preempts) /* TXN_ABORT: only if the user may preempt it */                  \
+    F(SINCE(5, CHARS(INPUT_DIGEST_BYTES)), input_digest) /* TXN_PRECOMMIT, TXN_COMMIT */
 
 /* TXN_VISIBLE records the replicas that have bound transactions, and publishes those that are not
  * published yet, in version order. That makes them visible, unless they already are. TXN_CONFIRM

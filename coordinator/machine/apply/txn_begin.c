@@ -156,6 +156,8 @@ struct txn *txn_begin(struct state *state, const struct command_begin *command,
     txn->two_phase = command->two_phase;
     txn->explicit_begin = table == NULL;
     txn->acknowledges_loads = txn->explicit_begin && command->acknowledges_loads;
+    txn->is_preemptible = command->is_preemptible;
+    txn_set_input_digest(txn, command->input_digest);
     txn->begin_key = command->key;
     txn->timeout_ms =
         command->timeout_ms > 0 ? command->timeout_ms : state->limits.prepare_timeout_ms;
@@ -341,6 +343,7 @@ int apply_load_start(struct state *state, const struct command_load_start *comma
 
     const struct txn_load *load =
         add_load(state, txn, table, state->next_rowset++, &command->key, &command->commit_options);
+    txn_set_input_digest(txn, command->input_digest);
     txn_table_add_request(&state->txns, &command->key, txn);
     result->rowset = load->rowset;
     result->table = load->table;

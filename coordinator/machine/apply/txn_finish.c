@@ -157,6 +157,7 @@ int apply_txn_precommit(struct state *state, const struct command_finish *comman
         err = txn_check_lookups(state, txn, true, &result->msg);
     if (err != 0)
         return err;
+    txn_set_input_digest(txn, command->input_digest);
     txn_set_precommitted(state, txn);
     rebucket_note_precommit(state, txn);
     txn_report(txn, result);
@@ -216,6 +217,7 @@ int apply_txn_commit(struct state *state, const struct command_finish *command,
         err = txn_check_commit(state, txn, &command->condition, &result->msg);
     if (err != 0)
         return err;
+    txn_set_input_digest(txn, command->input_digest);
     txn_set_committed(state, txn, &command->key);
     txn_set_visible_if_sealed(state, txn, &command->reachability);
     txn_note_delay(state, txn, &command->reads);
@@ -240,7 +242,8 @@ int txn_precheck_abort(const struct txn *txn, const struct command_finish *comma
         result->repeated = is_same_request(txn, &command->key);
         if (result->repeated)
             return 0;
-        return txn_fail_with_reason(txn, CAUSE_ALREADY_ABORTED,
+        return txn_fail_with_reason(txn,
+                                    txn->was_preempted ? CAUSE_PREEMPTED : CAUSE_ALREADY_ABORTED,
                                     "is already aborted, abort reason:", &result->msg);
     case TXN_PREPARE:
     case TXN_PRECOMMITTED:
@@ -272,6 +275,22 @@ static void note_expiry(struct state *state, const struct txn *txn)
     expired_precommits_add(&database->expired_precommits, &entry);
 }
 
+/* Checks that the acting user may preempt the transaction. Any other precommit may hold rows that its
+ * client has promised to commit, and cannot send again. */
+static int check_preemptible(const struct state *state, const struct txn *txn,
+                             struct tg_errmsg *msg)
+{
+    const bool is_own = users_is_owner(&state->users, state->acting_user, txn->user, txn->begin_us);
+
+    if (txn->is_preemptible && is_own)
+        return 0;
+    return tg_fail(msg, TG_REFUSED,
+                   "could not preempt transaction %" PRIu64 " with label %s, because %s; wait for "
+                   "its end, or abort it if its rows can be discarded",
+                   txn->id, txn->label,
+                   is_own ? "it was not begun as preemptible" : "another user began it");
+}
+
 int apply_txn_abort(struct state *state, const struct command_finish *command,
                     struct apply_result *result)
 {
@@ -281,6 +300,9 @@ int apply_txn_abort(struct state *state, const struct command_finish *command,
         err = txn_precheck_abort(txn, command, result);
     if (err != 0 || result->repeated)
         return err;
+    if (command->preempts && (err = check_preemptible(state, txn, &result->msg)) != 0)
+        return err;
+    txn->was_preempted = command->preempts;
     /* Only the sweeper expects that state. */
     if (command->expect_state == TXN_PRECOMMITTED)
         note_expiry(state, txn);

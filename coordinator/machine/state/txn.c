@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/invariant.h"
 #include "common/base/search.h"
 #include "common/codec/msgpack.h"
@@ -15,6 +16,15 @@ void txn_free(struct txn *txn)
 {
     record_close(txn_record, txn);
     free(txn);
+}
+
+void txn_set_input_digest(struct txn *txn, const char *digest)
+{
+    TG_CHECK(txn->state == TXN_PREPARE || txn->state == TXN_PRECOMMITTED);
+    if (digest[0] == '\0')
+        return;
+    free(txn->input_digest);
+    txn->input_digest = tg_must_strdup(digest);
 }
 
 struct txn_load *txn_find_load(const struct txn *txn, rowset_id rowset)
@@ -336,5 +346,8 @@ static bool validate_txn(void *record)
     F(LIST(RECORD(txn_table_ref), table_count, LOADS_PER_TXN_MAX), tables)       \
     F(LIST(RECORD(txn_publish_tablet), publish_count, TXN_TABLETS_MAX), publish) \
     F(ADDED(BOOL), acknowledges_loads)                                           \
-    F(ADDED(BOOL), has_expired_loads)
+    F(ADDED(BOOL), has_expired_loads)                                            \
+    F(ADDED(BOOL), is_preemptible)                                               \
+    F(ADDED(BOOL), was_preempted)                                                \
+    F(ADDED(TEXT(INPUT_DIGEST_BYTES - 1)), input_digest)
 RECORD_DEFINE(txn, TXN_FIELDS, .validate = validate_txn);

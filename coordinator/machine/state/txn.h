@@ -91,6 +91,11 @@ struct txn {
      * of an SQL session or a job, whose rows nobody relies on before the commit. */
     bool acknowledges_loads;
     bool has_expired_loads; /* its timeout aborted it in PREPARE, with acknowledged loads */
+    /* Its client would commit it only from the process that began it, so its user's next attempt under
+     * the label may abort it, even after the precommit. */
+    bool is_preemptible;
+    bool was_preempted; /* such an attempt has aborted it */
+    char *input_digest; /* the last one that its client gave; owned; NULL if none */
     struct request_key begin_key;
     struct request_key finish_key; /* of the client's request that committed or aborted it */
     /* Seq of the command that set the state (rule 8: automatic aborts are compare-and-set). */
@@ -124,6 +129,8 @@ static inline bool txn_load_is_acknowledged(const struct txn *txn, const struct 
 }
 
 void txn_free(struct txn *txn);
+/* Replaces the digest of an open transaction with a copy of `digest`, unless that is "". */
+void txn_set_input_digest(struct txn *txn, const char *digest);
 /* Frees what only an unfinished transaction needs: its rowsets, options and tablets to publish. */
 void txn_strip(struct txn *txn);
 /* The encoding in snapshots and the archive. Decoding allocates `user`; the caller interns and

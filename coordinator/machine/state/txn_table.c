@@ -258,6 +258,7 @@ void txn_table_add(struct txn_table *txns, struct txn *txn)
 uint64_t txn_charged_bytes(const struct txn *txn)
 {
     return RECORD_BYTES + strlen(txn->label) + (txn->reason != NULL ? strlen(txn->reason) : 0) +
+           (txn->input_digest != NULL ? strlen(txn->input_digest) : 0) +
            (uint64_t)txn->load_count * RECORD_LOAD_BYTES +
            (uint64_t)txn->table_count * RECORD_TABLE_BYTES;
 }

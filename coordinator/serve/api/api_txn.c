@@ -17,7 +17,8 @@ static void respond(struct api_request *request, int status, const struct msg_tx
     if (strcmp(reply->status, "Success") != 0)
         access_entry_fail(http_exchange_access(request->exchange), reply->cause);
     txn_2pc_print(&request->two_phase, reply, &out);
-    http_exchange_respond(request->exchange, status, API_JSON, NULL, out.data, out.len);
+    http_exchange_respond(request->exchange, status, API_JSON, txn_2pc_response_headers(reply),
+                          out.data, out.len);
     buf_close(&out);
 }
 

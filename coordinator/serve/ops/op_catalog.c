@@ -1,24 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Metadata endpoints used by connectors: get_load_state, _schema and _count. */
+/* Metadata endpoints used by connectors: get_load_state, _label, _schema and _count. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "coordinator/machine/state/label_verdict.h"
 #include "coordinator/machine/state/read_point.h"
 #include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/serve/ops/op_call.h"
 
-/* Responds as a load into the table would be judged, however old the label is. */
-static int print_verdict(const struct op_call *call, struct json_writer *out, struct tg_errmsg *msg)
+/* Judges a load into the call's table under the committed label that was found, however old that is. */
+static int judge_label(const struct op_call *call, struct stored_load *stored,
+                       struct tg_errmsg *msg)
 {
     const struct state *state = op_state(call);
     const struct database *db = catalog_database_by_id(&state->catalog, call->txns->db);
     const struct table *table = db != NULL ? catalog_table(db, call->table) : NULL;
     const struct label_request request = {
         .user = call->user, .tables = &(table_id){table != NULL ? table->id : 0}, .table_count = 1};
+
+    return label_judge(state, call->txns, &request, stored, msg);
+}
+
+static int print_verdict(const struct op_call *call, struct json_writer *out, struct tg_errmsg *msg)
+{
     struct stored_load stored;
-    const int err = label_judge(state, call->txns, &request, &stored, msg);
+    const int err = judge_label(call, &stored, msg);
 
     if (err == 0)
         json_writer_str(out, txn_state_job_status((enum txn_state)call->txns->state));
@@ -41,6 +49,42 @@ void op_load_state(struct op_call *call)
 {
     call->print = print_load_state;
     op_search_label(call, op_print_found);
+}
+
+/* Prints the state of the label's newest transaction. If that has committed, prints what it stored in
+ * the table, or fails as a load under the label would. */
+static int print_label(const struct op_call *call, struct json_writer *out, struct tg_errmsg *msg)
+{
+    const struct txn *txn = call->txns;
+    const enum txn_state state = txn != NULL ? (enum txn_state)txn->state : TXN_UNKNOWN;
+    const bool is_committed = txn_state_is_committed(state);
+    struct stored_load stored = {0};
+    const int err = is_committed ? judge_label(call, &stored, msg) : 0;
+
+    if (err != 0)
+        return err;
+    json_writer_object(out);
+    json_member_str(out, "state", is_committed ? "FINISHED" : txn_state_name(state));
+    if (txn != NULL)
+        json_member_uint(out, "txn", txn->id);
+    if (stored.time_us != 0) {
+        json_member_uint(out, "version", stored.version);
+        json_member_uint(out, "rows", stored.rows);
+        json_member_uint(out, "bytes", stored.bytes);
+    }
+    if (is_committed && txn->input_digest != NULL)
+        json_member_str(out, "digest", txn->input_digest);
+    json_writer_object_end(out);
+    return 0;
+}
+
+int op_label(struct op_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    ascii_copy(call->label, sizeof call->label, slice_str(op_call_arg(call, "label")->text));
+    call->print = print_label;
+    op_search_label(call, op_print_found);
+    return 0;
 }
 
 static void print_number(struct json_writer *out, const char *key, unsigned number)

@@ -1,33 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tells whether a load under a committed label has the same input as the load that committed.
 
-The server does not compare loads, but keeps a transaction's first comment in the timeline. So a load
-ends its comment with a digest of its input, and a repeated load compares its own digest with that.
-A label without a digest, as from another client, cannot be compared.
+The server does not compare loads, but keeps a digest that the client gives with a transaction. A
+repeated load compares its own digest with that.
 
 A digest covers the names, types and values of the columns, and the order of the rows. It does not
 depend on the order of the columns, on the division into batches, or on how Arrow lays out strings,
-lists and dictionaries. Digests are stored in the timeline, so any change to their computation needs
-another MARK.
+lists and dictionaries. Digests are stored, so any change to their computation needs another PREFIX.
 """
 
 import collections
 import hashlib
-import re
-from functools import partial
 from typing import Any
 
 import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import types
 
-from ._http import Transport, route
-from ._schema import TableName, pandas_metadata
+from ._schema import pandas_metadata
 
-MARK = "data"  # client/cli/load_files.c knows it too
-COMMAND_MARK = "files"  # of the digests that `tidegate load` writes
+PREFIX = "data:"  # tells the digests of this package from those of other clients
 DIGITS = 16  # hexadecimal; a digest is compared with only one other
-COMMENT_BYTES_MAX = 256  # that the server keeps
 STEP_ROWS = 1 << 16  # that are converted at a time
 STEP_BYTES = 16 << 20  # of strings that are decoded from a dictionary at a time
 
@@ -149,31 +142,3 @@ def _decoded(array: pa.Array) -> pa.Array:
 def digest_of(value: object) -> str:
     """Returns the digest of strings in nested lists and tuples."""
     return hashlib.sha256(ascii(value).encode()).hexdigest()[:DIGITS]
-
-
-def with_digest(comment: object, digest: str) -> str:
-    """Returns the user's comment, or as much of it as the server keeps, followed by the digest."""
-    end = f" [{MARK} {digest}]"
-    start = str(comment or "").encode()[: COMMENT_BYTES_MAX - len(end)]
-    return (start.decode(errors="ignore") + end).lstrip()
-
-
-def stored_digest(http: Transport, name: TableName, version: int | None) -> str | None:
-    """Returns the digest in the comment of the commit that made a version, if it has one.
-
-    For a commit of `tidegate load`, it returns COMMAND_MARK, which equals no digest.
-    """
-    if not version:  # the label is from a backup
-        return None
-    cursor = None
-    while True:
-        target = route(*name, "_timeline", version=version, limit=1, cursor=cursor)
-        page = http.retry(f"read the timeline of {name}").run(partial(http.call, "GET", target))
-        if page["instants"]:
-            comment = page["instants"][0].get("comment", "")
-            if re.search(rf"\[{COMMAND_MARK} [0-9a-f]{{{DIGITS}}}\]$", comment):
-                return COMMAND_MARK
-            match = re.search(rf"\[{MARK} (\w+)\]$", comment)
-            return match[1] if match else None
-        if (cursor := page.get("next_cursor")) is None:
-            return None

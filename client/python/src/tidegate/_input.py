@@ -8,7 +8,6 @@ and would commit as if it were everything. So a body always starts at the first 
 import contextlib
 import io
 import itertools
-import json
 import sys
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -17,7 +16,7 @@ from typing import Any, Protocol, TypeAlias
 import pyarrow as pa
 
 from ._digest import Digest
-from ._schema import DECIMAL_DIGITS_MAX, pandas_metadata
+from ._schema import DECIMAL_DIGITS_MAX
 from .errors import InputConsumedError
 
 CHUNK_BYTES = 256 << 10  # malloc would map larger buffers afresh each time, which doubles the cost
@@ -120,6 +119,11 @@ class Input:
         return self._kept is not None or self._source is not None
 
     @property
+    def knows_digest(self) -> bool:
+        """Whether `digest` need not read the input."""
+        return not self._hashes_while_reading
+
+    @property
     def kept_bytes(self) -> int:
         return 0 if self._kept is None else self.size
 
@@ -139,17 +143,6 @@ class Input:
             return first
         return itertools.chain([first], chunks)
 
-    def empty_body(self) -> bytes:
-        """Returns a body with the input's columns, including the ranges of an index, and no rows."""
-        levels = [
-            level | {"start": 0, "stop": 0} if isinstance(level, dict) else level
-            for level in pandas_metadata(self.schema, "index_columns")
-        ]
-        metadata = {"pandas": json.dumps({"index_columns": levels})}
-        sink = io.BytesIO()
-        pa.ipc.new_stream(sink, self.schema.with_metadata(metadata)).close()
-        return sink.getvalue()
-
     def count_rows(self) -> int:
         """Returns the number of rows, for which it may have to read the rest of the input."""
         if self.total_rows is not None:
@@ -164,17 +157,6 @@ class Input:
         if self._hashes_while_reading and not self.is_exhausted:
             self.count_rows()
         return self._digest.value()
-
-    def read_ahead(self) -> bool:
-        """Reads and keeps up to KEPT_BYTES_MAX of a stream, before the first call of `body`.
-        Returns whether the digest is known without reading more."""
-        if not self._hashes_while_reading:
-            return True
-        assert self._kept is not None
-        while not self.is_exhausted and self.size <= KEPT_BYTES_MAX:
-            self._kept.append(chunk := next(self._unread))
-            self.size += len(chunk)
-        return self.is_exhausted
 
     def _chunks(self, on_chunk: Callable[[], None]) -> Iterator[bytes]:
         yield from tuple(self._kept or ())

@@ -4,20 +4,21 @@
 import contextlib
 import re
 import uuid
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypeAlias
 
-from ._digest import COMMAND_MARK, digest_of, stored_digest, with_digest
-from ._http import Transient, Transport, as_text, expect, log, route
+from ._digest import PREFIX, digest_of
+from ._http import Transient, Transport, as_text, expect, route
 from ._input import Input, InputFailure
+from ._label import EarlierLoad, LabelInUse, check_same_digest, earlier_load, preempt
 from ._progress import Progress
 from ._schema import TableName
 from .errors import Error, InputConsumedError, RequestError
 
 Exact: TypeAlias = bool | Literal["allow_rounding"]
 
-RESERVED_OPTIONS = {"format", "group_commit", "label", "two_phase_commit", "txn_id"}
+RESERVED_OPTIONS = {"digest", "format", "group_commit", "label", "two_phase_commit", "txn_id"}
 FILTERING_OPTIONS = {"max_filter_ratio", "partitions", "where"}
 # They may differ when a load is repeated, because they do not say which rows it is to store.
 UNCOMPARED_OPTIONS = {"comment", "exact", "if_unchanged_since", "if_version", "timeout"}
@@ -38,19 +39,11 @@ class LoadResult:
     """Whether an earlier call or attempt with this label had already committed. `rows` and `version`
     then describe that commit, even if a TRUNCATE, an overwrite or a DELETE has removed its rows."""
     response: dict[str, Any] = field(repr=False)
-    """The server's response, with the fields of a Stream Load."""
+    """The server's response, with the fields of a Stream Load unless the load is `repeated`."""
 
 
 def new_label() -> str:
     return f"python-{uuid.uuid4()}"
-
-
-def label_in_use(db: str, txn_id: str, state: str) -> Transient:
-    return Transient(
-        f"transaction {txn_id} has the label, and is {state}; if its client has stopped, run: "
-        f"tidegate txn abort --db {db} --txn {txn_id}",
-        may_have_applied=False,
-    )
 
 
 class Load:
@@ -89,8 +82,8 @@ class Load:
         return any(self._options.get(name) is not None for name in FILTERING_OPTIONS)
 
     @property
-    def comment(self) -> object:
-        return self._options.get("comment")
+    def timeout(self) -> object:
+        return self._options.get("timeout")
 
     def digest(self) -> str:
         """Returns the digest of the rows and the options. It may read the rest of the input."""
@@ -101,22 +94,18 @@ class Load:
         )
         return digest_of([options, self.source.digest()])
 
-    def send_no_rows(self, **transaction: object) -> dict[str, Any]:
-        """Makes one attempt at an empty load with the same columns and options."""
-        target = route(*self.name, "_load", **self._options | transaction)
-        return expect(self._http.send("POST", target, body=self.source.empty_body()), "Status")
-
-    def send(self, **transaction: object) -> dict[str, Any]:
+    def send(self, digest: str | None = None, **transaction: object) -> dict[str, Any]:
         """Makes one attempt, and returns the response if it was a success."""
+        headers = {"digest": digest} if digest else {}  # release 0.4.0 would refuse it in the URL
         target = route(*self.name, "_load", **self._options | transaction)
         with contextlib.closing(Progress(str(self.name), self.source, self._progress)) as progress:
             try:
                 body = self.source.body(progress.update)
-                return expect(self._http.send("POST", target, body=body), "Status")
+                return expect(self._http.send("POST", target, headers=headers, body=body), "Status")
             except Transient as failure:
                 if (holder := LABEL_IN_USE.search(str(failure))) and not failure.may_have_applied:
                     state = "RUNNING" if holder[2] == "PREPARE" else holder[2]
-                    raise label_in_use(self.name.db, holder[1], state) from None
+                    raise LabelInUse(self.name.db, int(holder[1]), state) from None
                 failure.may_have_applied &= self.source.is_exhausted
                 raise
             except InputFailure as failure:
@@ -124,18 +113,22 @@ class Load:
         raise original  # outside the handler, so that it keeps its own context
 
     def commit(self, label: str | None) -> LoadResult:
-        """Stores the rows as a transaction of their own."""
-        is_reusable = label is not None
+        """Stores the rows as a transaction of their own, in one request. With a label, the input
+        must know its digest, which precedes the rows."""
+        assert label is None or self.source.knows_digest
+        digest = None if label is None else transaction_digest([self])
         label = new_label() if label is None else label
         retry = self._http.retry(f"load {self.name}")
-        comment = self.comment
-        if is_reusable and self.source.read_ahead():  # the comment is sent before the rows
-            comment = with_digest(comment, transaction_digest([self]))
 
         def attempt() -> dict[str, Any] | None:
-            if self.source.can_repeat:
-                return self.send(label=label, comment=comment)
-            return self._recover(label) if retry.in_doubt else None
+            if not self.source.can_repeat:
+                return self._recover(label) if retry.in_doubt else None
+            try:
+                return self.send(digest, label=label)
+            except LabelInUse as holder:
+                if digest is None or not preempt(self._http, self.name.db, holder.txn_id):
+                    raise
+            return self.send(digest, label=label)
 
         try:
             response = retry.run(attempt)
@@ -149,15 +142,14 @@ class Load:
                 "cannot be read again; repeat the load, or pass a function that builds the stream"
             )
         result = load_result(label, response)
-        if result.repeated and is_reusable:
-            self._check_same_size(result)
+        if result.repeated and digest is not None:
             try:
-                earlier = stored_digest(self._http, self.name, result.version)
+                earlier = retry.run(lambda: earlier_load(self._http, self.name, label))
             except Error as error:
                 if retry.in_doubt:  # the commit may be that of this call
                     raise retry.unknown_outcome(label, error) from error
                 raise
-            check_same_digest(label, earlier, [self])
+            check_repetition(label, {self.name: earlier}, [self])
         return result
 
     def _recover(self, label: str) -> dict[str, Any] | None:
@@ -171,53 +163,37 @@ class Load:
         target = route(*self.name, "_load", label=label, format="arrow")
         return expect(self._http.send("POST", target, body=b""), "Status")
 
-    def _check_same_size(self, earlier: LoadResult) -> None:
-        """Notices a batch that has grown under its label. The server does not compare the rows."""
-        if earlier.rows is None or self.is_filtered:
-            return
-        if (rows := self.source.count_rows()) != earlier.rows:
-            raise RequestError(
-                f"nothing was loaded: label {earlier.label!r} has stored {earlier.rows} rows as "
-                f"version {earlier.version} of {self.name}, but this input has {rows}; load the "
-                "rows that the table lacks with another label"
-            )
-
 
 def transaction_digest(loads: Sequence[Load]) -> str:
     """Returns the digest of a transaction's loads, of which only the order within a table counts.
 
     It omits the name of a single table, which the server recognizes even after a rename.
-    The result is stored, so a change needs another MARK in _digest.py.
+    The result is stored, so a change needs another PREFIX in _digest.py.
     """
     ordered = sorted(loads, key=lambda load: load.name)
     has_names = len({load.name for load in loads}) > 1
-    return digest_of([(load.name.table if has_names else "", load.digest()) for load in ordered])
+    parts = [(load.name.table if has_names else "", load.digest()) for load in ordered]
+    return PREFIX + digest_of(parts)
 
 
-def check_same_digest(label: str, earlier: str | None, loads: Sequence[Load]) -> None:
-    """Raises RequestError if the label has committed with another digest than that of the loads."""
-    tables = ", ".join(sorted({str(load.name) for load in loads}))
-    if earlier is None:
-        log.warning(
-            "label %r has committed, so nothing more was loaded; the values could not be compared, "
-            "because the label is from a backup, another client or a long stream. If they differ, "
-            "use another label",
-            label,
-        )
-    elif earlier == COMMAND_MARK:
-        raise RequestError(
-            f"nothing was loaded into {tables}: the command tidegate load has stored files under "
-            f"label {label!r}, and they cannot be compared with this batch. Use another label, "
-            "unless the table already has these rows"
-        )
-    elif earlier != transaction_digest(loads):
-        raise RequestError(
-            f"nothing was loaded into {tables}: label {label!r} has stored an earlier batch, and this "
-            "one differs from it in its values, columns, order of rows, options or tables. The "
-            "earlier batch stays. If this one corrects it, remove or replace its rows, for example "
-            "with tidegate revert, and use another label. If it only repeats that batch, as in "
-            "another order or with the current time in a column, do not load it again"
-        )
+def check_repetition(
+    label: str, earlier: Mapping[TableName, EarlierLoad], loads: Sequence[Load]
+) -> None:
+    """Raises RequestError unless the loads repeat those that committed under the label. `earlier`
+    describes each of their tables."""
+    for name, stored in earlier.items():
+        own = [load for load in loads if load.name == name]
+        if stored.rows is None or any(load.is_filtered for load in own):
+            continue
+        if (rows := sum(load.source.count_rows() for load in own)) != stored.rows:
+            raise RequestError(
+                f"nothing was loaded: label {label!r} has stored {stored.rows} rows as version "
+                f"{stored.version} of {name}, but this input has {rows}; load only the rows that "
+                "are missing, with another label"
+            )
+    digest = next((stored.digest for stored in earlier.values()), None)
+    tables = ", ".join(map(str, sorted(earlier)))
+    check_same_digest(label, digest, transaction_digest(loads), tables)
 
 
 def _rules_out_a_commit(error: Exception) -> bool:

@@ -15,7 +15,7 @@ from ._load import Exact, Load, LoadResult
 from ._read import Changes
 from ._schema import TableName
 from .producer import Producer
-from .transaction import Transaction
+from .transaction import Transaction, commit_stream
 
 
 def connect(
@@ -98,8 +98,7 @@ class Client:
                 but can be retried only within its first 64 MiB. To retry a larger one, pass a
                 function that builds a new one at each call.
             label: Names the batch, so that a later call with the same label stores nothing.
-                That call raises RequestError if its data or options differ. Of a stream over
-                64 MiB, only the number of rows is compared, unless it is loaded in a transaction.
+                That call raises RequestError if its data or options differ.
             create: Creates the table and its database if they are missing.
             key: The columns of the table's unique key. A new table without one keeps every row.
             exact: With True, the load fails unless each value and column is stored as given.
@@ -118,12 +117,17 @@ class Client:
         load = Load(self._http, name, source, exact, progress, options)
         is_new = _sql.ensure_table(self._http, name, source.schema, create, key, load.is_partial)
         with _sql.reporting_new_table(name, is_new):
+            if label is not None and not source.knows_digest:
+                return commit_stream(self._http, load, label)
             return load.commit(label)
 
     def transaction(
         self, db: str, *, label: str | None = None, timeout: int = 3600, if_unchanged: bool = False
     ) -> Transaction:
-        """Begins a transaction, whose loads into the tables of `db` commit together.
+        """Returns a transaction, whose loads into the tables of `db` commit together.
+
+        It begins with its `with` block, or else when it is first used. If the process is killed
+        within the block, the same user's next attempt under the label aborts the transaction.
 
         Args:
             db: The database.

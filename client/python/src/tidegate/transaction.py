@@ -5,30 +5,33 @@ If a load gets no response, it may have broken off, and then its transaction can
 client therefore aborts that transaction, begins another with the same label, and sends all loads
 again. Only the last one is ever asked to commit.
 
+The transaction of a `with` block is preemptible: if its process is killed, the next attempt under the
+label aborts it. If the process is in fact alive, it must then fail rather than begin again, or two
+attempts could abort each other forever. For the same reason only the first begin preempts.
+
 If the label has committed before, no rows are sent. That transaction may have had other tables or
 rows, so each load is compared with it, and only the precommit or commit reports the repetition.
-For that comparison, a transaction with the user's label ends with an empty load, whose comment has
-the digest of all loads. The server keeps only the first comment, so the other loads send none.
+For that comparison, a transaction with the user's label sends the digest of all loads when it ends.
 """
 
 import contextlib
+import dataclasses
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from types import TracebackType
 from typing import Any, Literal, Self
 
 import pyarrow as pa
 
 from . import _read, _sql
-from ._digest import stored_digest, with_digest
 from ._http import Retry, Transient, Transport, error_message, expect, log, refusal, route
 from ._input import KEPT_BYTES_MAX, Data, Input
+from ._label import EarlierLoad, LabelInUse, earlier_load, preempt
 from ._load import (
     Exact,
     Load,
     LoadResult,
-    check_same_digest,
-    label_in_use,
+    check_repetition,
     load_result,
     new_label,
     transaction_digest,
@@ -39,6 +42,7 @@ from .errors import AlreadyCommittedError, Error, InputConsumedError, RequestErr
 State = Literal["open", "precommitted", "committed", "aborted", "unknown"]
 
 CLEANUP_S = 5  # for the abort after an error, which should not delay the exception for long
+REASON_CHARS_MAX = 200  # that the server keeps of the reason for an abort
 # Doris's protocol reports these only in its messages.
 ALREADY = re.compile(r"transaction \[\d+\] is already (\w+)")
 TOO_FEW_REPLICAS = "Failed to commit txn"
@@ -53,14 +57,12 @@ class Transaction:
 
     db: str
     label: str
-    id: int
-    """The server's id, which changes if the transaction has to start again."""
     state: State
     versions: dict[str, int]
     """After the commit, the new version of each table."""
 
     def __init__(
-        self, http: Transport, db: str, label: str | None, timeout: int, if_unchanged: bool
+        self, http: Transport, db: str, label: str | None, timeout: object, if_unchanged: bool
     ) -> None:
         self.db = db
         self.label = new_label() if label is None else label
@@ -68,27 +70,34 @@ class Transaction:
         self.versions = {}
         self._http = http
         self._owns_label = label is None
-        self._timeout = timeout
+        self._id: int | None = None  # until it has begun
+        self._begin_headers = {} if timeout is None else {"timeout": str(timeout)}
         self._condition = {"if_version": "precommit"} if if_unchanged else {}
         self._loads: list[Load] = []
         self._sent = 0  # how many of the loads the server's transaction has
-        self._has_sent_digest = False  # to the server's transaction
         self._must_restart = False
         self._may_have_begun = False
         self._has_failed = False
         self._is_repeated = False  # the label has committed, and `id` is that transaction's
-        self._earlier_rows: dict[TableName, int] = {}  # of that transaction, where they are known
-        self._earlier_digest: str | None = None
-        http.retry(f"begin transaction {self.label!r}").run(self._begin)
+        self._earlier: dict[TableName, EarlierLoad] = {}  # what that transaction has stored
+
+    @property
+    def id(self) -> int:
+        """The server's id, which changes if the transaction has to start again."""
+        return self._start()
 
     def __enter__(self) -> Self:
+        # Without a block, a precommit may be meant to outlive its process.
+        if self._id is None:
+            self._begin_headers["preemptible"] = "true"
+        self._start()
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None
     ) -> None:
         if error is not None:
-            self._abandon()
+            self._abandon(error)
         elif self.state in ("open", "precommitted", "unknown") or self._has_failed:
             self.commit()
 
@@ -107,6 +116,7 @@ class Transaction:
         `Client.load`. A table that `create` has made stays if the transaction aborts."""
         self._require("load", "open")
         with self._abandoning():
+            self._start()
             name = self._name(table)
             kept = sum(load.source.kept_bytes for load in self._loads)
             source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept, has_digest=not self._owns_label)
@@ -114,18 +124,16 @@ class Transaction:
             is_new = not self._is_repeated and _sql.ensure_table(
                 self._http, name, source.schema, create, key, load.is_partial
             )
-            self._loads.append(load)
             with _sql.reporting_new_table(name, is_new):
-                response = self._http.retry(f"load {name}").run(self._send_loads)
+                result = self._add(load)
             source.detach()
-            if self._is_repeated:
-                return LoadResult(self.label, source.count_rows(), None, True, response)
-        return load_result(self.label, response)
+        return result
 
     def precommit(self) -> None:
         """Ends the loads. Their rows are then durable, and only this transaction's reads see them."""
         self._require("precommit", "open", "precommitted")
         with self._abandoning():
+            self._start()
             self._http.retry(f"precommit {self.label!r}").run(lambda: self._advance("precommit"))
         self.state = "precommitted"
 
@@ -158,6 +166,7 @@ class Transaction:
     def commit(self) -> None:
         """Commits. After OutcomeUnknownError, it can be called again to learn the outcome."""
         self._require("commit", "open", "precommitted", "unknown")
+        self._start()
         if self._condition and self.state == "open":
             self.precommit()
         retry = self._http.retry(f"commit {self.label!r}")
@@ -167,7 +176,7 @@ class Transaction:
         except BaseException as error:
             if retry.in_doubt or not isinstance(error, Error):  # such as KeyboardInterrupt
                 self.state = "unknown"
-            self._abandon()  # if it succeeds, no attempt can commit any more
+            self._abandon(error)  # if it succeeds, no attempt can commit any more
             if self.state == "unknown" and isinstance(error, Error):
                 raise retry.unknown_outcome(self.label, error) from error
             raise
@@ -177,10 +186,11 @@ class Transaction:
                 self.versions[table] = int(version)
         self._loads.clear()
 
-    def abort(self) -> None:
-        """Discards the rows. The end of the `with` block then does nothing."""
+    def abort(self, reason: str | None = None) -> None:
+        """Discards the rows. The end of the `with` block then does nothing. The timeline shows
+        `reason`, such as the check that has failed."""
         self._require("abort", "open", "precommitted", "unknown", "aborted")
-        self._http.retry(f"abort {self.label!r}").run(self._abort)
+        self._http.retry(f"abort {self.label!r}").run(lambda: self._abort(reason))
         self.state = "aborted"
         self._has_failed = False
 
@@ -200,21 +210,45 @@ class Transaction:
         self._require("read", "precommitted")
         return {**options, "txn_id": self.id}
 
-    # Each of the next seven makes one attempt, and raises Transient if it should be repeated.
+    def _start(self) -> int:
+        """Begins the transaction, unless it has begun, and returns its id."""
+        if self._id is None:
+            self._require("begin", "open")
+            self._http.retry(f"begin transaction {self.label!r}").run(self._begin_first)
+        assert self._id is not None
+        return self._id
+
+    def _add(self, load: Load) -> LoadResult:
+        self._loads.append(load)
+        response = self._http.retry(f"load {load.name}").run(self._send_loads)
+        if self._is_repeated:
+            return LoadResult(self.label, load.source.count_rows(), None, True, response)
+        return load_result(self.label, response)
+
+    # Each of the next five makes one attempt, and raises Transient if it should be repeated.
+
+    def _begin_first(self) -> None:
+        try:
+            self._begin()
+            return
+        except LabelInUse as holder:
+            if not preempt(self._http, self.db, holder.txn_id):
+                raise
+        self._begin()
 
     def _begin(self) -> None:
         try:
-            response, error = self._request("begin", label=self.label, timeout=str(self._timeout))
+            response, error = self._request("begin", label=self.label, **self._begin_headers)
         except Transient as failure:
             self._may_have_begun |= failure.may_have_applied
             raise
         existing = response.get("ExistingJobStatus")
         if error is None or (existing == "RUNNING" and self._owns_label):
-            self.id = int(response["txn_id"])
+            self._id = int(response["txn_id"])
             self._may_have_begun = False
             return
         if existing == "FINISHED":
-            self.id, self._is_repeated = int(response["txn_id"]), True
+            self._id, self._is_repeated = int(response["txn_id"]), True
             return
         if existing is None:
             raise error
@@ -222,80 +256,47 @@ class Transaction:
         if existing == "RUNNING" and self._may_have_begun:
             with contextlib.suppress(RequestError):  # it has ended meanwhile
                 self._http.call("POST", route(self.db, "_cancel", label=self.label))
-        raise label_in_use(self.db, response["txn_id"], existing)
+        raise LabelInUse(self.db, int(response["txn_id"]), existing)
 
     def _send_loads(self) -> dict[str, Any]:
         """Sends the loads that the server's transaction lacks, and returns the last response."""
         if self._must_restart:
+            earlier_abort = self._abort("a load was interrupted")
+            if earlier_abort is not None and earlier_abort.cause == "PREEMPTED":
+                raise earlier_abort
             if not all(load.source.can_repeat for load in self._loads):
                 raise InputConsumedError(
                     f"transaction {self.label!r} was interrupted and stored nothing, and its input "
-                    "is too large to have been kept; run the transaction again"
+                    "is too large to have been kept; run it again, or pass a function that builds "
+                    "the stream"
                 )
-            self._abort()
             self._begin()
-            self._must_restart, self._sent, self._has_sent_digest = False, 0, False
+            self._must_restart, self._sent = False, 0
         response = {}
         for load in self._loads[self._sent :]:
             if self._is_repeated:
-                response = self._confirm(load.name)
-                self._sent += 1
-                continue
-            response = self._send(load.send, load.comment if self._owns_label else None)
+                self._earlier[load.name] = earlier_load(self._http, load.name, self.label)
+                response = self._earlier[load.name].response
+            else:
+                self._must_restart = True  # unless the load is known to be in the transaction
+                try:
+                    response = load.send(txn_id=self.id, two_phase_commit=True)
+                except Transient as failure:
+                    failure.may_have_applied = False  # this transaction will never commit
+                    raise
+                self._must_restart = False
             self._sent += 1
-        return response
-
-    def _send(self, send: Callable[..., dict[str, Any]], comment: object) -> dict[str, Any]:
-        """Adds one load to the server's transaction."""
-        self._must_restart = True  # unless the load is known to be in the transaction
-        try:
-            response = send(txn_id=self.id, two_phase_commit=True, comment=comment)
-        except Transient as failure:
-            failure.may_have_applied = False  # this transaction will never commit
-            raise
-        self._must_restart = False
-        return response
-
-    def _confirm(self, name: TableName) -> dict[str, Any]:
-        """Raises unless the table has the rows of the earlier transaction, and notes their number."""
-        expired = (
-            f"label {self.label!r} has just expired; load again only if the table lacks the rows"
-        )
-        try:
-            target = route(self.db, "get_load_state", label=self.label, table=name.table)
-            if self._http.call("GET", target) != "FINISHED":
-                raise RequestError(expired)
-            # Only a refused begin has the number. If the label has just expired, one succeeds,
-            # and times out.
-            response, error = self._request("begin", name.table, label=self.label, timeout="1")
-        except Transient as failure:
-            failure.may_have_applied = False
-            raise
-        except RequestError as refused:
-            message = f"could not load {name}: {refused}"
-            raise RequestError(message, refused.status, refused.cause) from None
-        if response.get("ExistingJobStatus") != "FINISHED":
-            raise error or RequestError(f"could not load {name}: {expired}")
-        if "ExistingRows" in response:
-            self._earlier_rows[name] = int(response["ExistingRows"])
-        if self._earlier_digest is None:
-            version = int(response.get("ExistingVersion", 0))
-            self._earlier_digest = stored_digest(self._http, name, version)
         return response
 
     def _advance(self, operation: str, **headers: str) -> dict[str, Any]:
         """Precommits or commits, but never a transaction that lacks one of the loads."""
         self._send_loads()
         if self._is_repeated:
-            self._check_same_sizes()
-            check_same_digest(self.label, self._earlier_digest, self._loads)
+            check_repetition(self.label, self._earlier, self._loads)
             self.state = "committed"
             raise AlreadyCommittedError(f"transaction {self.label!r} has already committed")
-        if self._loads and not self._owns_label and not self._has_sent_digest:
-            comment = next((load.comment for load in self._loads if load.comment), None)
-            comment = with_digest(comment, transaction_digest(self._loads))
-            self._send(self._loads[-1].send_no_rows, comment)
-            self._has_sent_digest = True
+        if self._loads and not self._owns_label:
+            headers["digest"] = transaction_digest(self._loads)
         response, error = self._request(operation, txn_id=str(self.id), **headers)
         if error is None or _reported_state(error) in ("committed", "visible"):
             return response
@@ -304,41 +305,35 @@ class Transaction:
             raise Transient(str(error), may_have_applied=False)
         raise error
 
-    def _abort(self) -> None:
-        if self._is_repeated:
-            return
-        _, error = self._request("abort", txn_id=str(self.id))
+    def _abort(self, reason: str | None) -> RequestError | None:
+        """Returns the server's refusal if the transaction was aborted before."""
+        if self._id is None or self._is_repeated:
+            return None
+        headers = {"reason": _as_header(reason)} if reason else {}
+        _, error = self._request("abort", txn_id=str(self._id), **headers)
         if error is not None and _reported_state(error) != "aborted":
             raise error
-
-    def _check_same_sizes(self) -> None:
-        """Notices a table whose batch has changed under the label. The server does not compare rows."""
-        for name, earlier in self._earlier_rows.items():
-            loads = [load for load in self._loads if load.name == name]
-            if any(load.is_filtered for load in loads):
-                continue
-            if (rows := sum(load.source.count_rows() for load in loads)) != earlier:
-                raise RequestError(
-                    f"nothing was loaded: label {self.label!r} has stored {earlier} rows in {name}, "
-                    f"but this transaction has {rows}; load only the rows that its tables lack "
-                    "with another label"
-                )
+        return error
 
     def _request(
-        self, operation: str, *table: str, **headers: str
+        self, operation: str, **headers: str
     ) -> tuple[dict[str, Any], RequestError | None]:
-        target = route(self.db, *table, "_stream_load_2pc")
+        target = route(self.db, "_stream_load_2pc")
         response = self._http.send("PUT", target, headers={"txn_operation": operation, **headers})
         body = expect(response, "status")
         succeeded = body["status"] == "Success"
         return body, None if succeeded else refusal(error_message(response), response)
 
-    def _abandon(self) -> None:
+    def _abandon(self, cause: BaseException) -> None:
         """Tries to abort after an error. Unless a commit was sent, nothing commits even if this fails."""
         if self.state in ("committed", "aborted"):
             return
+        # After the precommit, the message names a check. An earlier one may quote a source's password.
+        is_of_check = self.state == "precommitted" and str(cause) != ""
+        reason = type(cause).__name__ + (f": {cause}" if is_of_check else "")
+        retry = Retry(f"abort {self.label!r}", min(CLEANUP_S, self._http.retry_for))
         try:
-            Retry(f"abort {self.label!r}", min(CLEANUP_S, self._http.retry_for)).run(self._abort)
+            retry.run(lambda: self._abort(reason))
         except Error as error:
             if self.state == "unknown":
                 return
@@ -350,9 +345,30 @@ class Transaction:
     def _abandoning(self) -> Iterator[None]:
         try:
             yield
-        except BaseException:
-            self._abandon()
+        except BaseException as error:
+            self._abandon(error)
             raise
+
+
+def commit_stream(http: Transport, load: Load, label: str) -> LoadResult:
+    """Stores a stream under the user's label. Its digest is known only after its rows have been sent,
+    so it takes a transaction, whose commit carries the digest."""
+    txn = Transaction(http, load.name.db, label, load.timeout, if_unchanged=False)
+    try:
+        with txn:
+            result = txn._add(load)
+    except AlreadyCommittedError:
+        if txn.state != "committed":  # the user's stream has raised it
+            raise
+        earlier = txn._earlier[load.name]
+        return LoadResult(label, earlier.rows, earlier.version, True, earlier.response)
+    return dataclasses.replace(result, version=txn.versions.get(load.name.table))
+
+
+def _as_header(text: str) -> str:
+    """Returns the start of a text on one line, in ASCII."""
+    line = " ".join(text[:REASON_CHARS_MAX].split())
+    return "".join(c if " " <= c <= "~" else "?" for c in line)
 
 
 def _reported_state(error: RequestError) -> str | None:

@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -121,8 +122,54 @@ static void test_log_and_snapshot(void **unused)
     state_builder_close(&b);
 }
 
+static void check_attempts(const struct state *state, txn_id first)
+{
+    const struct txn *preempted = txn_table_find(&state->txns, first);
+
+    assert_true(preempted->is_preemptible && preempted->was_preempted);
+    assert_string_equal(preempted->input_digest, "of:precommit");
+    assert_string_equal(txn_table_find(&state->txns, first + 1)->input_digest, "of:begin");
+}
+
+static void test_attempts(void **unused)
+{
+    (void)unused;
+    struct command attempt = {
+        .type = COMMAND_TXN_BEGIN,
+        .begin = {.db = "d", .label = "job", .user = "root", .is_preemptible = true}};
+    struct state states[2];
+    struct buf snapshot = BUF_INIT;
+    struct tg_errmsg msg;
+
+    state_builder_init_at(&b, 5);
+    assert_int_equal(state_builder_db(&b, "d"), 0);
+    apply(&attempt);
+    const txn_id first = b.last.txn;
+    apply(&(struct command){.type = COMMAND_TXN_PRECOMMIT,
+                            .finish = {.txn = first, .input_digest = "of:precommit"}});
+    apply(&(struct command){
+        .type = COMMAND_TXN_ABORT, .user = "root", .finish = {.txn = first, .preempts = true}});
+    strcpy(attempt.begin.input_digest, "of:begin");
+    apply(&attempt);
+
+    state_encode(&b.state, &snapshot);
+    state_init(&states[0]);
+    state_init(&states[1]);
+    state_builder_replay(sample("commands-v1-level5-attempts.bin", &b.log), &states[0]);
+    assert_int_equal(
+        state_decode(&states[1], sample("snapshot-v9-level5-attempts.bin", &snapshot), &msg), 0);
+    for (unsigned i = 0; i < 2; i++) {
+        check_attempts(&states[i], first);
+        assert_int_equal(state_hash(&states[i]), state_hash(&b.state));
+        state_close(&states[i]);
+    }
+    buf_close(&snapshot);
+    state_builder_close(&b);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_log_and_snapshot)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_log_and_snapshot),
+                                       cmocka_unit_test(test_attempts)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
