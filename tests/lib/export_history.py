@@ -80,6 +80,7 @@ class Export:
     def __init__(
         self, c, name, definition, server=None, distribution="HASH(k) BUCKETS 2", **properties
     ):
+        """Creates the table, unless `definition` is None."""
         self.c, self.name, self.server, self.checked = c, name, server, set()
         self.folder = Path(c.lake, name)
         self.properties = {"interval": 1, "file_rows": 16, **properties}
@@ -89,7 +90,8 @@ class Export:
                 "s3.access_key": "a",
                 "s3.secret_key": "b",
             }
-        self.sql(f"CREATE TABLE @ {definition} DISTRIBUTED BY {distribution}")
+        if definition is not None:
+            self.sql(f"CREATE TABLE @ {definition} DISTRIBUTED BY {distribution}")
 
     def sql(self, statement, **kwargs):
         return self.c.sql(statement.replace("@", self.name), "d", **kwargs)

@@ -238,6 +238,11 @@ class Table:
 
     def read(self, version):
         """As canonical()."""
+        names, rows = self.rows(version)
+        return names, sorted(map(repr, rows))
+
+    def rows(self, version):
+        """Returns the names of the columns, and the rows as tuples."""
         wanted = self.by_id[version]["schema-id"]
         (fields,) = (s["fields"] for s in self.metadata["schemas"] if s["schema-id"] == wanted)
         self.check_changes(version)
@@ -250,7 +255,7 @@ class Table:
         ]
         assert int(summary["total-delete-files"]) == len(deletes)
         assert int(summary["total-records"]) - int(summary["total-position-deletes"]) == len(rows)
-        return [field["name"] for field in fields], sorted(map(repr, rows))
+        return [field["name"] for field in fields], rows
 
     def garbage(self):
         state = f"{self.number}-{self.metadata['properties']['tidegate.state']}.state"

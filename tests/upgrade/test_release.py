@@ -19,6 +19,7 @@ import background
 import routine_load
 import test_routine_load_avro as avro
 import tide
+import tidegate
 from change_stream import ChangeStream, create_table
 from export_history import Export
 from features import MODELS, Features
@@ -453,6 +454,29 @@ def test_labels_and_reports_of_level_4(release, cluster):
         assert "why" in [i.get("comment") for i in c.status("/api/d/t/_timeline")["instants"]]
         problems = {problem["name"] for problem in c.status("/api/status")["problems"]}
         assert {"precommit_expired", "tables_stopped"} <= problems
+
+
+def test_daily_job_during_the_upgrade(release, cluster, tmp_path):
+    """The clients of this release work at each step, and recognize what the previous command loaded."""
+    c = cluster(1, 1, programs=release)
+    (path := tmp_path / "rows.csv").write_text("id,note,at\n1,,2026-01-01T00:00:00Z\n2,x,\n")
+    load = "load", "--url", c.address(), "d.t", path
+    for flags in ["--create"], ["--label", "old"]:
+        tide.run(Path(release, "tidegate"), *load, *flags)
+    for step, _ in enumerate(upgrade_in_turn(c)):
+        assert "Already loaded" in tide.run("tidegate", *load)
+        is_upgraded = c.coordinators[0].programs == tide.BIN
+        output = tide.run("tidegate", *load, "--label", "old", status=0 if is_upgraded else 1)
+        assert ("could not be compared" if is_upgraded else "are upgraded") in output
+        check = f"SELECT * FROM t{step} WHERE id < 0"
+        tide.run(
+            "tidegate", *load[:3], f"d.t{step}", path, "--create", "--check", check, "-l", step
+        )
+        with tidegate.connect(c.address()) as client:
+            with client.transaction("d", label=f"python{step}") as txn:
+                txn.load("frames", {"k": [step], "at": [NOW]}, create=True, evolve=True)
+            assert client.read("d.frames").num_rows == step + 1
+    assert len(c.scan("t")) == 4
 
 
 def upgrade_at_once(c):
