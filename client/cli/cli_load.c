@@ -30,7 +30,7 @@ struct load_flags {
     struct load_files_options files;
     struct cli_condition condition;
     struct string_list headers;
-    const char *columns, *where, *partitions, *txn, *first_line, *filter_ratio;
+    const char *columns, *where, *partitions, *txn, *first_line, *filter_ratio, *shared_keys;
     bool overwrite, raw;
 };
 
@@ -139,6 +139,8 @@ static const char *flag_of_other_form(const struct load_flags *f)
     } flags[] = {{"create", o->create},
                  {"check", o->checks.count > 0},
                  {"if-unchanged", o->if_unchanged},
+                 {"shared-keys", f->shared_keys != NULL},
+                 {"keep-empty", o->keep_empty},
                  {"evolve", o->evolve},
                  {"key", o->key != NULL},
                  {"dry-run", o->dry_run},
@@ -233,6 +235,21 @@ static const char *reserved_header(const struct string_list *headers)
     return NULL;
 }
 
+static bool parse_shared_keys(const char *text, enum shared_keys_action *action)
+{
+    static const char *const names[] = {[SHARED_KEYS_WARN] = "warn",
+                                        [SHARED_KEYS_REFUSE] = "refuse",
+                                        [SHARED_KEYS_ALLOW] = "allow"};
+
+    for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (strcmp(text, names[i]) == 0) {
+            *action = (enum shared_keys_action)i;
+            return true;
+        }
+    }
+    return false;
+}
+
 static int check_flags(const struct cli_usage *usage, struct load_flags *f)
 {
     static const char *const first_lines[] = {
@@ -248,7 +265,9 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
     f->files.is_partial = find_header(&f->headers, "unique_key_update_mode") >= 0
                               ? header_has(&f->headers, "unique_key_update_mode", "UPDATE_")
                               : header_has(&f->headers, "partial_columns", "true");
-    f->files.may_delete = find_header(&f->headers, "merge_type") >= 0;
+    f->files.keep_empty |= find_header(&f->headers, "empty_field_as_null") >= 0;
+    if (f->shared_keys != NULL && !parse_shared_keys(f->shared_keys, &f->files.shared_keys))
+        return cli_usage_error(usage, "--shared-keys must be warn, refuse or allow");
     if (f->files.parallel == 0 || survey->header_lines == 0)
         return cli_usage_error(usage, "--%s must be at least 1",
                                f->files.parallel == 0 ? "parallel" : "header-lines");
@@ -487,6 +506,10 @@ int cli_load(int argc, char **argv)
         {"lenient", 0, CLI_BOOL, &o->lenient, 0, NULL,
          "change values that do not fit, as Doris does"},
         {"strict", 0, CLI_BOOL, &o->strict, 0, NULL, "do not read NULL, NA and n/a as NULL"},
+        {"keep-empty", 0, CLI_BOOL, &o->keep_empty, 0, NULL,
+         "store an empty CSV field in a text column as '', not as NULL"},
+        {"shared-keys", 0, CLI_TEXT, &f.shared_keys, 0, "ACTION",
+         "if rows share a UNIQUE key: warn (default), refuse or allow"},
         {"max-filter-ratio", 0, CLI_TEXT, &f.filter_ratio, 0, "0..1",
          "share of a file's rows that may be bad (default 0)"},
         {"columns", 0, CLI_TEXT, &f.columns, 0, "A,B,C=EXPR", "input fields and computed columns"},

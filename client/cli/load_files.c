@@ -117,6 +117,7 @@ static int examine(struct file_load *job, size_t index, const char *path)
     input_pass_close(&pass);
     upload->form = found.form;
     upload->headers = found.headers;
+    upload->is_csv = found.is_csv;
     job->has_csv |= found.is_csv;
     job->used_encoding |= found.used_encoding;
     for (size_t i = 0; err == 0 && i < index; i++)
@@ -179,6 +180,21 @@ static int open_zone(struct file_load *job)
     if (err == 0 && time_zone_open(given != NULL ? given : zone, &job->zone) == 0)
         job->survey.zone = &job->zone;
     return err;
+}
+
+/* Refuses --shared-keys refuse for a table that neither has a UNIQUE key nor is about to get one. */
+static int check_has_unique_key(struct file_load *job)
+{
+    struct destination *d = &job->destination;
+    const bool is_new = job->columns.inferred;
+    const bool has_key = is_new ? job->options->key != NULL : job->columns.unique_keys > 0;
+
+    if (has_key || job->options->shared_keys != SHARED_KEYS_REFUSE)
+        return 0;
+    return tg_fail(&d->msg, TG_INVALID,
+                   "--shared-keys refuse needs a UNIQUE key, and table %s.%s %s", d->db, d->table,
+                   is_new ? "would have none; name one with --key"
+                          : "has none; find repeated values with --check instead");
 }
 
 static int prepare_new_table(struct file_load *job)
@@ -520,6 +536,10 @@ static bool send_files(struct file_load *job)
         bytes += job->uploads[i].file.size;
         cli_header(&job->uploads[i].headers, "timezone", zone);
         add_exact_headers(options, &job->uploads[i].headers);
+        if (job->uploads[i].is_csv && !options->keep_empty)
+            cli_header(&job->uploads[i].headers, "empty_field_as_null", LOAD_EMPTY_NULL_IN_VALUES);
+        if (options->shared_keys != SHARED_KEYS_ALLOW)
+            cli_header(&job->uploads[i].headers, "report_shared_keys", "true");
         add_comment(job, &job->uploads[i].headers);
         buf_printf(&job->uploads[i].headers,
                    "%stxn_id: %" PRIu64
@@ -630,39 +650,64 @@ static void report(const struct upload *upload, const struct json_value *respons
         fprintf(stderr, "warning: %s: %" PRIu64 " further values were changed\n", path, unlisted);
 }
 
-/* A new table holds only this load, so the server's count shows repeated keys exactly, and the client
- * need not remember any. The load has committed, so a failure is only a warning. */
-static void warn_of_shared_keys(struct file_load *job, uint64_t loaded)
+/* Whether a participant of release 0.4.0 has stored a file, and so has kept its empty fields. */
+static bool has_kept_empty_fields(const struct file_load *job)
+{
+    for (size_t i = 0; i < job->count && !job->options->keep_empty; i++)
+        if (job->uploads[i].is_csv &&
+            json_value_get(json_doc_root(job->uploads[i].response), "EmptyFieldAsNull") == NULL)
+            return true;
+    return false;
+}
+
+/* Warns of what the server has done to the rows of a load that is about to commit. */
+static void warn_of_rows(const struct file_load *job)
+{
+    if (job->options->shared_keys == SHARED_KEYS_WARN)
+        load_keys_warn(job->uploads, job->count);
+    if (has_kept_empty_fields(job))
+        fputs("warning: empty fields in text columns stay empty strings, because a participant has "
+              "not been upgraded; to accept that, add --keep-empty\n",
+              stderr);
+}
+
+/* Whether the command precommits in order to check the load itself, and not only for --two-phase. */
+static bool precommits_for_checks(const struct load_files_options *options)
+{
+    return options->checks.count > 0 || options->shared_keys == SHARED_KEYS_REFUSE;
+}
+
+/* Runs all checks on the precommitted transaction. */
+static int run_checks(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
-    uint64_t kept = 0;
+    struct destination *d = &job->destination;
+    struct client_options client = options->client;
+    int err = 0;
 
-    if (!job->columns.inferred || options->key == NULL || options->two_phase ||
-        options->may_delete || loaded < 2)
-        return;
-    if (destination_count_rows(&job->destination, &kept) != 0)
-        fprintf(stderr, "warning: could not check whether rows share a key: %s\n",
-                job->destination.msg.text);
-    else if (kept > 0 && kept < loaded) /* 0 until the load is visible */
-        fprintf(stderr,
-                "warning: rows share a key (%s), so the table keeps %" PRIu64 " of %" PRIu64
-                " rows, the last for each key; to keep all, load into a new table without --key\n",
-                options->key, kept, loaded);
+    /* A check for NULL would pass without having seen those fields. */
+    if (options->checks.count > 0 && has_kept_empty_fields(job))
+        return tg_fail(&d->msg, TG_REFUSED,
+                       "the checks would not see empty fields as NULL; finish the upgrade of the "
+                       "cluster, or add --keep-empty");
+    client.canceled = &interrupted;
+    if (options->shared_keys == SHARED_KEYS_REFUSE) /* may take as long as a load */
+        err = load_keys_check(d, &client, job->uploads, job->count);
+    client.timeout_ms = MIN(client.timeout_ms, CONTROL_TIMEOUT_MS);
+    if (err == 0 && options->checks.count > 0)
+        err = load_check_run(d, &client, &options->checks, options->quiet);
+    return err;
 }
 
 /* Precommits the transaction and runs the checks. Aborts it unless they all pass. */
 static int check_transaction(struct file_load *job)
 {
-    const struct load_files_options *options = job->options;
     struct destination *d = &job->destination;
-    struct client_options client = options->client;
-
-    client.timeout_ms = MIN(client.timeout_ms, CONTROL_TIMEOUT_MS);
-    client.canceled = &interrupted;
     int err = destination_end(d, "precommit");
+
     if (err != 0)
         tg_wrap(&d->msg, err, "the precommit failed");
-    else if ((err = load_check_run(d, &client, &options->checks, options->quiet)) == 0)
+    else if ((err = run_checks(job)) == 0)
         return 0;
     const struct tg_errmsg reason = d->msg;
     if (destination_end(d, "abort") != 0)
@@ -680,7 +725,7 @@ static int finish_transaction(struct file_load *job)
 {
     struct destination *d = &job->destination;
 
-    if (interrupted && job->options->checks.count > 0)
+    if (interrupted && precommits_for_checks(job->options))
         return tg_fail(&d->msg, TG_CANCELED, "interrupted");
     if (job->options->if_unchanged)
         return destination_commit_unchanged(d);
@@ -719,8 +764,10 @@ static int run_transaction(struct file_load *job)
         return err;
     }
     buf_close(&remedy);
+    if (err == 0)
+        warn_of_rows(job);
     /* The checks come first, so that the files of a refused load can be loaded again in another set. */
-    if (err == 0 && options->checks.count > 0 && (err = check_transaction(job)) != 0)
+    if (err == 0 && precommits_for_checks(options) && (err = check_transaction(job)) != 0)
         return err;
     if (err == 0 && (err = for_file_labels(job, destination_take_label)) == 0)
         err = finish_transaction(job);
@@ -742,7 +789,6 @@ static int run_transaction(struct file_load *job)
            options->two_phase ? "Precommitted" : "Loaded", rows, rows == 1 ? "" : "s", d->db,
            d->table, d->txn, d->label);
     fflush(stdout);
-    warn_of_shared_keys(job, rows);
     return 0;
 }
 
@@ -834,7 +880,7 @@ static int begin_load(struct file_load *job)
     int err = 0;
 
     /* The label is freed first, because a table does not evolve for a label that is in use. */
-    if (options->checks.count > 0)
+    if (precommits_for_checks(options))
         err = load_check_free_label(&job->destination, options->label == NULL);
     if (err == 0 && job->survey.evolution != NULL)
         err = evolve_table(job);
@@ -849,6 +895,8 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
 
     if (err == 0 || err == TG_NOT_FOUND)
         err = err == 0 ? prepare_existing_table(job) : prepare_new_table(job);
+    if (err == 0)
+        err = check_has_unique_key(job);
     for (size_t i = 0; err == 0 && i < count; i++)
         err = examine(job, i, paths[i]);
     fflush(stdout);
@@ -888,7 +936,7 @@ static int run_job(struct file_load *job, const char *const *paths, size_t count
                "removed, give a new --label.\n",
                d->label);
     fflush(stdout);
-    if (options->checks.count > 0)
+    if (precommits_for_checks(options))
         fputs("warning: the checks were not run, because nothing was loaded\n", stderr);
     return 0;
 }

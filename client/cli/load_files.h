@@ -3,6 +3,7 @@
 #ifndef TG_CLIENT_CLI_LOAD_FILES_H
 #define TG_CLIENT_CLI_LOAD_FILES_H
 
+#include "client/cli/load_keys.h"
 #include "client/client.h"
 #include "client/import/survey.h"
 #include "client/string_list.h"
@@ -20,12 +21,13 @@ struct load_files_options {
     struct survey_options survey;
     struct string_list checks; /* queries that must return no row before the commit */
     bool if_unchanged; /* with `checks`: the table must not change between them and the commit */
+    enum shared_keys_action shared_keys;
+    bool keep_empty; /* do not ask the server to read empty fields as NULL */
     uint64_t parallel;
     bool evolve;
     bool create, dry_run, strict, two_phase, quiet;
     bool is_partial;     /* `headers` ask for a partial update */
     bool overwrites;     /* for an overwrite */
-    bool may_delete;     /* they have a merge_type */
     bool lenient;        /* values are converted as in Doris; otherwise the load is exact */
     bool allow_rounding; /* although it is exact */
 };

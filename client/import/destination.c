@@ -134,17 +134,6 @@ int destination_cluster_zone(struct destination *d, char zone[NAME_BYTES])
     return err;
 }
 
-int destination_count_rows(struct destination *d, uint64_t *rows)
-{
-    struct buf text = BUF_INIT;
-    int err = query_table(d, "SELECT COUNT(*) FROM ", 0, &text);
-
-    if (err == 0)
-        *rows = strtoull(buf_cstr(&text), NULL, 10);
-    buf_close(&text);
-    return err;
-}
-
 static int run(struct destination *d, const char *statement)
 {
     const struct json_value *data;

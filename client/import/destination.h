@@ -37,7 +37,6 @@ int destination_definition(struct destination *destination, char zone[NAME_BYTES
                            char exact[NAME_BYTES], bool *reordered);
 /* The default zone of loads. */
 int destination_cluster_zone(struct destination *destination, char zone[NAME_BYTES]);
-int destination_count_rows(struct destination *destination, uint64_t *rows);
 /* Runs a CREATE TABLE statement, creating the database if destination_columns missed it. */
 int destination_create(struct destination *destination, const char *statement);
 /* Runs an ALTER TABLE statement that names the database. */

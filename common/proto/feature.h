@@ -28,6 +28,8 @@ enum feature {
     FEATURE_REMOVE_LAGGING = 5,
     /* The leader has the coordinators hash their states, so that they can compare them. */
     FEATURE_STATE_HASHES = 5,
+    /* A replica returns the rows of a precommitted transaction alone (PRECOMMIT_OWN_ROWS). */
+    FEATURE_KEY_COUNTS = 5,
 };
 
 /* Whether a cluster at `level` has the feature. A participant passes the level from a response of

@@ -272,11 +272,13 @@ enum read_tablet_mode {
     READ_TABLET_CHANGES = 1 /* every row written in (after, version], in version order */
 };
 
-/* Which rows a read with precommitted rowsets returns. The last two are the sides of a difference. */
+/* Which rows a read with precommitted rowsets returns. The second and third are the sides of a difference. */
 enum precommit_use {
     PRECOMMIT_ALL_ROWS = 0,
     PRECOMMIT_KEYS_BEFORE = 1, /* the keys in those rowsets, as the base version has them */
-    PRECOMMIT_KEYS_AFTER = 2   /* the same keys, as the commit would leave them */
+    PRECOMMIT_KEYS_AFTER = 2,  /* the same keys, as the commit would leave them */
+    /* Only the rows in those rowsets, as they are stored, in key order. Needs FEATURE_KEY_COUNTS. */
+    PRECOMMIT_OWN_ROWS = 3
 };
 
 enum { READ_CONDITION_BYTES_MAX = 1024 * 1024 };
@@ -334,7 +336,7 @@ RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
     F(ADDED(BOOL), with_versions) /* add COLUMN_ID_VERSION, as CHANGES does */                               \
     /* Merged as if they were version + 1. */                                                                \
     F(ADDED(RECORD(tablet_precommit)), precommit)                                                            \
-    F(ADDED(RANGE(enum precommit_use, 0, PRECOMMIT_KEYS_AFTER)), precommit_use)                              \
+    F(ADDED(RANGE(enum precommit_use, 0, PRECOMMIT_OWN_ROWS)), precommit_use)                                \
     F(ADDED(RECORD(activity)), activity) /* of the sender, which a crash of the receiver names */
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 

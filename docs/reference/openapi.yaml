@@ -107,6 +107,7 @@ paths:
           in: header
           description: Lists the changed values by column in the response
           schema: {type: boolean}
+        - {name: report_shared_keys, in: header, description: Adds NumberMergedRows and SharedKey to the response, schema: {type: boolean}}
         - {name: timezone, in: header, description: The zone of the table or the cluster by default, schema: {type: string}}
         - name: overwrite
           in: header
@@ -149,7 +150,7 @@ paths:
         - {name: escape, in: header, schema: {type: string}}
         - {name: skip_lines, in: header, schema: {type: integer, format: int64}}
         - {name: trim_double_quotes, in: header, schema: {type: boolean}}
-        - {name: empty_field_as_null, in: header, schema: {type: boolean}}
+        - {name: empty_field_as_null, in: header, schema: {type: string, enum: ['true', 'false', values]}}
         - {name: strict_allows_empty, in: header, schema: {type: boolean}}
         - {name: documents_as_strings, in: header, description: Parsing a string for a JSON column is no change, schema: {type: boolean}}
         - {name: keep_placeholders, in: header, schema: {type: boolean}}
@@ -521,6 +522,10 @@ paths:
         - $ref: '#/components/parameters/order'
         - $ref: '#/components/parameters/explain'
         - $ref: '#/components/parameters/ignore_indexes'
+        - name: count_keys
+          in: query
+          description: With txn_id or label, returns the number of distinct keys that the transaction writes to a UNIQUE table
+          schema: {type: boolean}
         - name: for_backup
           in: query
           description: With format=arrow, adds hidden rows and tombstones
@@ -2791,6 +2796,9 @@ components:
         NumberFilteredRows: {type: integer, format: int64}
         NumberUnselectedRows: {type: integer, format: int64}
         Exact: {type: string, enum: ['true', allow_rounding], description: Only for an exact load}
+        EmptyFieldAsNull: {type: string, enum: [values], description: Only for that value of the header}
+        NumberMergedRows: {type: integer, format: int64, description: Only with report_shared_keys; a lower bound}
+        SharedKey: {type: string, description: The key of one merged row}
         NumberChangedValues: {type: integer, format: int64}
         NumberExpiredRows: {type: integer, format: int64}
         NumberUnknownFields: {type: integer, format: int64}

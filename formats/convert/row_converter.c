@@ -613,8 +613,7 @@ static int convert_values(struct row_converter *c, const struct field_rows *rows
         return TG_NOMEM;
     if (flags & CONVERT_LIMIT)
         return TG_LIMIT;
-    if (c->options->empty_field_as_null && c->options->format == LOAD_CSV &&
-        null_empty(c, rows, (uint32_t)target->field, column, &flags) != 0)
+    if (target->is_empty_null && null_empty(c, rows, (uint32_t)target->field, column, &flags) != 0)
         return TG_NOMEM;
     if (flags != 0 && c->options->is_sql && target->type.kind >= TYPE_TINYINT &&
         target->type.kind <= TYPE_LARGEINT)
@@ -752,7 +751,7 @@ static int feed_field(struct row_converter *c, const struct field_rows *rows, ui
         c->bad[r] = 0;
     }
     expr_feed(c->mapping->fields[field].input, text);
-    return c->options->empty_field_as_null && c->options->format == LOAD_CSV
+    return c->options->empty_field_as_null == EMPTY_NULL_EVERYWHERE
                ? null_empty(c, rows, field, text, &flags)
                : 0;
 }
@@ -832,6 +831,21 @@ static bool check_conditions(struct row_converter *c, uint32_t rows)
     return any;
 }
 
+/* Applies empty_field_as_null to the columns that the conditions had to see without it. */
+static int null_empty_after_conditions(struct row_converter *c, const struct field_rows *rows)
+{
+    uint64_t flags = 0;
+    int err = 0;
+
+    for (uint32_t i = 0; i < c->mapping->target_count && err == 0; i++) {
+        const struct row_target *target = &c->mapping->targets[i];
+
+        if (target->is_empty_null_later && has_field(c, rows, target->field))
+            err = null_empty(c, rows, (uint32_t)target->field, &c->columns[i], &flags);
+    }
+    return err;
+}
+
 /* ---- batches ---- */
 
 /* Selects the rows that were not dropped, and clears c->dropped. */
@@ -882,6 +896,8 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
         err = apply_where(c, rows->rows);
         c->any_dropped |= err > 0;
     }
+    if (err >= 0 && c->mapping->program != NULL)
+        err = null_empty_after_conditions(c, rows);
     for (uint32_t i = 0; err >= 0 && i < count; i++)
         if (declared_type_is_timestamp(c->mapping->targets[i].declared.column))
             c->any_dropped |= shift_times(c, rows, i);

@@ -223,7 +223,7 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
     if (is_unreadable && source.len > 0 && target->type.kind == TYPE_VARBINARY)
         buf_append_str(out, "; write a binary value in hexadecimal, as in 0x00FF");
     if (is_unreadable && source.len == 0 && target->nullable && has_field(c, rows, target->field) &&
-        c->options->format == LOAD_CSV && !c->options->empty_field_as_null)
+        c->options->format == LOAD_CSV && c->options->empty_field_as_null != EMPTY_NULL_EVERYWHERE)
         buf_append_str(out, "empty; to load an empty field as NULL, set empty_field_as_null");
 }
 

@@ -329,6 +329,34 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
     return 0;
 }
 
+static bool is_partition_column(const struct load_options *options, uint32_t index)
+{
+    for (uint32_t i = 0; i < options->partition_column_count; i++)
+        if (options->partition_columns[i] == index)
+            return true;
+    return false;
+}
+
+/* Chooses the columns to which empty_field_as_null applies. With EMPTY_NULL_IN_VALUES, a load must
+ * replace and select the same rows as without the header, and put them into the same partitions. A sequence
+ * column and the delete sign are never text. */
+static void fill_empty_nulls(const struct load_options *options, struct row_mapping *mapping)
+{
+    for (uint32_t i = 0; i < mapping->target_count; i++) {
+        struct row_target *target = &mapping->targets[i];
+        const bool is_text = type_is_bytes(target->type) && !type_is_document(target->type);
+        const bool is_value = !target->is_unique_key && !is_partition_column(options, i);
+
+        if (options->empty_field_as_null == EMPTY_NULL_EVERYWHERE) {
+            target->is_empty_null = true;
+        } else if (options->empty_field_as_null == EMPTY_NULL_IN_VALUES && is_text && is_value &&
+                   target->nullable && target->expr == NULL) {
+            target->is_empty_null = target->input == NULL;
+            target->is_empty_null_later = target->input != NULL;
+        }
+    }
+}
+
 /* Whether the column can take a boolean as true or false. Keys that are already stored, and conditions
  * such as `delete: flag = 1`, rely on 1 and 0. */
 static bool takes_words(const struct row_target *target)
@@ -558,6 +586,8 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         err = check_fields_are_used(schema, options, mapping, msg);
     if (err == 0)
         err = fill_rules(schema, options, mapping, msg);
+    if (err == 0)
+        fill_empty_nulls(options, mapping);
     if (err == 0)
         err = fill_ttl(schema, now_us, mapping, msg);
     /* A delete needs only its key; other rows that lack a value are filtered one by one. */

@@ -31,15 +31,17 @@ struct row_target {
     uint32_t column_id;
     const char *name; /* points into the schema */
     bool nullable;
-    bool is_unique_key; /* identifies the row, so it is never converted with loss */
-    bool is_reshaped;   /* as in the schema */
-    bool is_sign;       /* the delete sign */
-    bool is_auto;       /* AUTO_INCREMENT: accepts NULL, which is then replaced */
-    bool needs_shift;   /* a TIMESTAMP, in a load that has another zone than the table's */
-    bool is_optional;   /* a row may omit it, and its key then keeps the value */
-    bool is_clock;      /* a DATETIME sequence column whose default is the current time */
-    uint8_t rule;       /* enum column_rule, for this load */
-    int field;          /* -1 if every row gets `absent` */
+    bool is_unique_key;       /* identifies the row, so it is never converted with loss */
+    bool is_reshaped;         /* as in the schema */
+    bool is_sign;             /* the delete sign */
+    bool is_auto;             /* AUTO_INCREMENT: accepts NULL, which is then replaced */
+    bool needs_shift;         /* a TIMESTAMP, in a load that has another zone than the table's */
+    bool is_optional;         /* a row may omit it, and its key then keeps the value */
+    bool is_clock;            /* a DATETIME sequence column whose default is the current time */
+    bool is_empty_null;       /* an unquoted empty field is NULL, as soon as it is converted */
+    bool is_empty_null_later; /* likewise, but only after the conditions have read the column */
+    uint8_t rule;             /* enum column_rule, for this load */
+    int field;                /* -1 if every row gets `absent` */
     /* The text for rows that omit the value (\N for NULL), or NULL if it is required. Owned. */
     char *absent;
     struct expr *expr;  /* if set, it computes the column, and `field` is -1 */

@@ -260,6 +260,7 @@ static int read_limits(const struct reader *r)
                            ratio);
     }
     o->report_conversions = header_bool(r, "report_conversions");
+    o->report_shared_keys = header_bool(r, "report_shared_keys");
     if (strict != NULL) {
         o->strict_mode = strcasecmp(strict, "true") == 0;
         if (!o->strict_mode && strcasecmp(strict, "false") != 0)
@@ -315,6 +316,17 @@ static int read_byte(const struct reader *r, const char *name, int *byte)
     return 0;
 }
 
+static enum empty_field_nulls read_empty_field_nulls(const struct reader *r)
+{
+    const char *value = header(r, "empty_field_as_null");
+
+    if (value == NULL || r->options->format != LOAD_CSV)
+        return EMPTY_NULL_NOWHERE;
+    if (strcasecmp(value, LOAD_EMPTY_NULL_IN_VALUES) == 0)
+        return EMPTY_NULL_IN_VALUES;
+    return strcasecmp(value, "true") == 0 ? EMPTY_NULL_EVERYWHERE : EMPTY_NULL_NOWHERE;
+}
+
 static int read_csv(const struct reader *r)
 {
     struct load_options *o = r->options;
@@ -343,7 +355,7 @@ static int read_csv(const struct reader *r)
                        DORIS_INVALID
                        "enclose must not be part of column_separator or line_delimiter");
     o->trim_double_quotes = header_bool(r, "trim_double_quotes");
-    o->empty_field_as_null = header_bool(r, "empty_field_as_null");
+    o->empty_field_as_null = read_empty_field_nulls(r);
     o->strict_allows_empty = header_bool(r, "strict_allows_empty") && o->format == LOAD_CSV;
     if (skip == NULL)
         return 0;

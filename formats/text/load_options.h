@@ -13,6 +13,7 @@
 #include "common/catalog/commit_options.h"
 #include "common/catalog/exactness.h"
 #include "common/catalog/message_part.h"
+#include "common/catalog/partition.h"
 #include "common/catalog/table_zones.h"
 #include "common/types/ids.h"
 #include "common/types/time_zone.h"
@@ -30,6 +31,16 @@ enum load_compression {
     LOAD_LZOP = 6,
     LOAD_ZLIB = 7 /* what HTTP calls deflate */
 };
+
+/* The header empty_field_as_null: where an unquoted empty field of CSV is NULL. */
+enum empty_field_nulls {
+    EMPTY_NULL_NOWHERE,
+    EMPTY_NULL_EVERYWHERE, /* "true" */
+    /* Only in nullable text and binary columns that neither identify a row nor choose its partition.
+     * Expressions still see the empty string. */
+    EMPTY_NULL_IN_VALUES
+};
+#define LOAD_EMPTY_NULL_IN_VALUES "values" /* that value of the header */
 
 enum {
     LOAD_TIMEOUT_S_MIN = 1,
@@ -75,6 +86,10 @@ struct load_options {
     bool is_sql; /* integers are rounded, and declared lengths hold; not a header */
     const struct auto_own *own_keys; /* of its SQL transaction, or NULL; borrowed; not a header */
     bool report_conversions;
+    bool report_shared_keys;
+    /* Those of the table, as in partition_map. Not a header; the load sets them. */
+    uint32_t partition_column_count;
+    uint32_t partition_columns[PARTITION_COLUMNS_MAX];
     bool has_zone; /* from a header */
     struct time_zone zone;
     struct time_zone now_zone; /* of DEFAULT CURRENT_TIMESTAMP */
@@ -98,7 +113,7 @@ struct load_options {
     int escape;    /* byte, -1 = none */
     enum csv_dialect dialect;
     bool trim_double_quotes;
-    bool empty_field_as_null;
+    enum empty_field_nulls empty_field_as_null; /* EMPTY_NULL_NOWHERE unless the format is CSV */
     bool strict_allows_empty; /* strict_mode treats an empty CSV field as a lenient load does */
     uint32_t skip_lines;
     bool named_header; /* csv_with_names or csv_with_names_and_types */

@@ -130,6 +130,13 @@ void load_response_print(const struct load_options *options, const struct load_r
     /* Lets a client notice a participant that ignores the header `exact`. */
     if (options->exact != EXACT_OFF)
         json_member_str(&json, "Exact", exactness_name(options->exact));
+    /* Likewise for a participant of release 0.4.0, which takes this value for false. */
+    if (options->empty_field_as_null == EMPTY_NULL_IN_VALUES)
+        json_member_str(&json, "EmptyFieldAsNull", LOAD_EMPTY_NULL_IN_VALUES);
+    if (options->report_shared_keys)
+        json_member_uint(&json, "NumberMergedRows", result->shared_keys.merged_rows);
+    if (result->shared_keys.example[0] != '\0')
+        json_member_str(&json, "SharedKey", result->shared_keys.example);
     conversion_report_print(&result->conversions, options->report_conversions, &json);
     json_writer_object_end(&json);
     buf_append_str(out, "\n");

@@ -52,6 +52,7 @@
 #include "participant/ingest/load_calls.h"
 #include "participant/link/live_requests.h"
 #include "participant/link/node_identity.h"
+#include "participant/storage/rowset/shared_keys.h"
 
 enum { SYSTEM_LOADS_MAX = 4 /* system loads that may exceed loads_max */ };
 
@@ -140,6 +141,7 @@ struct load_result {
     uint64_t unselected_rows;
     uint64_t first_generated, last_supplied; /* AUTO_INCREMENT values, or 0 */
     struct conversion_report conversions;
+    struct shared_keys shared_keys;     /* as in tablet_router, if the options ask for them */
     struct auto_span auto_preallocated; /* as the request has asked */
     uint64_t bytes;                     /* received, before decompression */
     uint64_t load_ms;
@@ -164,7 +166,7 @@ struct load_request {
     const char *user;
     const char *peer;             /* the client's address; may be NULL */
     struct activity activity;     /* of the job or statement that it belongs to, or zeroed */
-    struct load_options *options; /* the load sets their time zones and exactness */
+    struct load_options *options; /* the load sets what they take from the table */
     struct load_source *source;   /* read by the worker */
     uint64_t size_hint;           /* input bytes, or 0 if unknown */
     bool is_empty;                /* the input is known to have no bytes */

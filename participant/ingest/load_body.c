@@ -629,6 +629,8 @@ static int open_output(struct load_pipeline *pipeline)
                                          .waits = &pipeline->waits,
                                          .ctx = pipeline};
     tablet_router_init(&pipeline->router, &pipeline->plan, emit, pipeline);
+    pipeline->router.counts_shared_keys =
+        pipeline->options->report_shared_keys && pipeline->plan.schema.key_model == KEY_UNIQUE;
     if (pipeline->on_loop)
         pipeline->router.outputs_max = small_load_blocks_max(&pipeline->plan.schema);
     return replicator_open(&options, &pipeline->replicator);
@@ -703,10 +705,20 @@ static int check_overwritten_partitions(struct load_pipeline *pipeline)
                    pipeline->request->table, remedy);
 }
 
+static void set_partition_columns(struct load_pipeline *pipeline)
+{
+    const struct partition_map *map = &pipeline->plan.partitions;
+    struct load_options *options = pipeline->request->options;
+
+    options->partition_column_count = map->column_count;
+    memcpy(options->partition_columns, map->columns, sizeof options->partition_columns);
+}
+
 static int prepare(struct load_pipeline *pipeline)
 {
     pipeline->now_us = clock_wall_us(pipeline->context->clock);
     load_options_set_exactness(pipeline->request->options, pipeline->plan.schema.exact);
+    set_partition_columns(pipeline);
     pipeline->log.stops_at_bad_row =
         load_options_stops_at_bad_row(pipeline->options, pipeline->request->reject != NULL);
     int err = check_overwritten_partitions(pipeline);
@@ -967,6 +979,7 @@ static void set_result(struct load_pipeline *pipeline)
     result->fatal_frame = pipeline->log.fatal_frame;
     result->lacks_row = pipeline->events.missing != NULL;
     result->on_loop = pipeline->on_loop;
+    result->shared_keys = pipeline->router.shared_keys;
     result->total_rows = pipeline->tally.total;
     result->unselected_rows = pipeline->tally.unselected;
     result->filtered_rows = pipeline->tally.filtered;

@@ -135,7 +135,8 @@ static int encode_segment(void *data)
     if (f->scratch == NULL)
         f->scratch = memtable_scratch_open();
     buf_clear(&f->content);
-    int err = memtable_sort(&f->memtable, f->scratch, &columns, &rows);
+    int err = memtable_sort(&f->memtable, f->scratch, &columns, &rows,
+                            f->counts_shared_keys ? &f->shared_keys : NULL);
     if (err != 0)
         return err;
     err = rowset_writer_segment(f->writer, f->encoder, columns, rows, &f->content);
@@ -165,6 +166,8 @@ static void start_flush(struct tablet_router *r, struct tablet_flush *f, uint32_
     f->bucket = bucket;
     f->writer = &output->writer;
     f->offset = output->writer.meta.bytes;
+    f->counts_shared_keys = r->counts_shared_keys;
+    f->shared_keys = (struct shared_keys){0};
     output->flushing = true;
     exchange_memtables(r, f);
     load_task_start(&f->task, helpers, encode_segment, f);
@@ -175,6 +178,7 @@ static int complete_flush(struct tablet_router *r, struct tablet_flush *f)
     int err = load_task_wait(&f->task);
 
     r->outputs[f->bucket]->flushing = false;
+    shared_keys_add(&r->shared_keys, &f->shared_keys);
     if (err == 0)
         err = charge_output(r->outputs[f->bucket]);
     return err != 0 ? err : r->emit(r->ctx, f->bucket, f->offset, buf_slice(&f->content));
@@ -564,6 +568,7 @@ static int share_first(struct tablet_router *r)
     struct rowset_range *ranges = malloc(ROWSET_RANGES_MAX * sizeof *ranges);
     uint32_t *sizes = malloc(r->bucket_count * sizeof *sizes);
     const struct vector *const *columns = NULL;
+    struct shared_keys shared_keys = {0};
     uint32_t count = 0;
     int err = ranges != NULL && sizes != NULL ? open_writer(r, 0, &r->shared_writer) : TG_NOMEM;
 
@@ -572,7 +577,7 @@ static int share_first(struct tablet_router *r)
     r->own.encoder = block_encoder_open();
     if (err == 0)
         err = memtable_sort_groups(&r->first, r->own.scratch, r->order, r->starts, r->bucket_count,
-                                   sizes, &columns);
+                                   sizes, &columns, r->counts_shared_keys ? &shared_keys : NULL);
     for (uint32_t b = 0; b < r->bucket_count && err == 0; b++) {
         if (sizes[b] == 0)
             continue;
@@ -583,10 +588,12 @@ static int share_first(struct tablet_router *r)
     if (err == 0)
         err = rowset_writer_share(&r->shared_writer, r->own.encoder, columns, ranges, count,
                                   &r->shared);
-    if (err == 0 && is_worth_sharing(r, r->shared.len))
+    if (err == 0 && is_worth_sharing(r, r->shared.len)) {
         r->touched_count = count;
-    else
+        r->shared_keys = shared_keys;
+    } else {
         buf_close(&r->shared);
+    }
     free(sizes);
     free(ranges);
     return err;

@@ -42,6 +42,8 @@ struct tablet_flush {
     struct memtable_scratch *scratch;
     struct block_encoder *encoder;
     struct buf content;
+    bool counts_shared_keys;
+    struct shared_keys shared_keys; /* of this segment */
 };
 
 struct tablet_router {
@@ -52,6 +54,10 @@ struct tablet_router {
     size_t memory;          /* bytes in the tablets' memtables */
     size_t memory_limit;    /* of the last batch */
     uint64_t rows;          /* added so far */
+    /* If the caller sets the flag before the first row, the router counts the rows that share a key within
+     * a segment. That is a lower bound for the load, and complete after tablet_router_finish(). */
+    bool counts_shared_keys;
+    struct shared_keys shared_keys;
     /* The most tablets with an output; the caller may lower it. A load with more tablets must use a
      * shared block, or fails with TG_LIMIT. */
     uint32_t outputs_max;

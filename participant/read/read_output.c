@@ -9,6 +9,7 @@
 #include "common/base/json.h"
 #include "common/base/knob.h"
 #include "participant/read/arrow_result.h"
+#include "participant/read/key_count.h"
 #include "participant/read/parallel_read.h"
 #include "participant/read/sum_parts.h"
 #include "participant/storage/rowset/apply_row.h"
@@ -205,6 +206,17 @@ static int run_rows(struct output *out, const struct table_reader_context *conte
     return err;
 }
 
+static int run_key_count(struct output *out, const struct table_reader_context *context,
+                         struct tg_errmsg *msg)
+{
+    if (out->overflow != NULL) { /* the result is small, but the work may not be */
+        *out->overflow = true;
+        return TG_LIMIT;
+    }
+    return key_count_run(context, out->point, out->request->table, out->sink->stop, &out->text,
+                         msg);
+}
+
 static int open_writer(struct output *out)
 {
     const struct read_terms *terms = out->terms;
@@ -236,7 +248,7 @@ int read_output_run(const struct table_reader_context *context, const struct rea
     if (err == 0) {
         if (sink->rows == NULL)
             sink->describe(sink->data, point, NULL);
-        err = run_rows(out, context, msg);
+        err = request->count_keys ? run_key_count(out, context, msg) : run_rows(out, context, msg);
     }
     result_writer_close(&out->writer);
     arrow_result_close(&out->arrow);

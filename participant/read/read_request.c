@@ -366,6 +366,23 @@ static int get_backup(struct parser *p, struct read_request *request)
     return err;
 }
 
+static int get_count_keys(struct parser *p, struct read_request *request)
+{
+    static const char *const excluded[] = {"columns", "where", "partitions", "limit",
+                                           "format",  "order", "explain",    "include_deleted"};
+    const int err = get_bool(p, "count_keys", &request->count_keys);
+
+    if (err != 0 || !request->count_keys)
+        return err;
+    if (!read_precommit_is_set(&request->precommit))
+        return tg_fail(p->msg, TG_INVALID, "count_keys needs txn_id or label");
+    for (size_t i = 0; i < sizeof excluded / sizeof excluded[0]; i++)
+        if (p->lookup(p->ctx, excluded[i], 0, p->text, sizeof p->text) != TG_NOT_FOUND)
+            return tg_fail(p->msg, TG_INVALID, "count_keys cannot be combined with %s",
+                           excluded[i]);
+    return 0;
+}
+
 static int get_format(struct parser *p, struct read_request *request)
 {
     static const char *const names[] = {"json", "csv", "csv_with_names", "arrow"};
@@ -432,6 +449,8 @@ static int get_all(struct parser *p, struct read_request *request)
     err = err == TG_NOT_FOUND ? 0 : err;
     if (err == 0 && request->kind == READ_SCAN)
         err = get_backup(p, request);
+    if (err == 0 && request->kind == READ_SCAN)
+        err = get_count_keys(p, request);
     if (err == 0 && request->kind == READ_CHANGES)
         err = reads_precommit ? get_precommit_changes(p, request) : get_changes(p, request);
     if (err == 0 && request->kind == READ_CHANGES && request->limit > READ_CHANGES_LIMIT_MAX)
@@ -459,7 +478,7 @@ static int get_all(struct parser *p, struct read_request *request)
 
 const char *const *read_request_parameters(enum read_kind kind, size_t *count)
 {
-    static const char *const scan[] = {ROW_PARAMETERS, "for_backup", "partition_id"};
+    static const char *const scan[] = {ROW_PARAMETERS, "for_backup", "partition_id", "count_keys"};
     static const char *const get[] = {ROW_PARAMETERS, "key"};
     static const char *const range[] = {ROW_PARAMETERS, "from", "to"};
     static const char *const changes[] = {COMMON_PARAMETERS, "after",   "until",

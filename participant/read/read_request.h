@@ -49,7 +49,8 @@ struct read_request {
     struct sql_tree where;     /* empty if absent; owned */
     uint64_t now_us;           /* for now() in `where`; the caller sets it */
     bool ignore_indexes;
-    bool explain; /* return statistics instead of the rows */
+    bool explain;    /* return statistics instead of the rows */
+    bool count_keys; /* return those of the transaction instead of the rows; see key_count.h */
     bool in_key_order;
     bool parallel; /* see parallel_read.h */
     bool include_deleted;

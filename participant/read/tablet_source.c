@@ -75,7 +75,8 @@ static void add_precommit(struct tablet_source *source, enum precommit_use use)
     /* Rows that are added to a DUPLICATE tablet change no others, so a difference needs only them. */
     const bool only_added = use != PRECOMMIT_ALL_ROWS && !precommit->replace &&
                             message->schema.key_model == KEY_DUPLICATE;
-    const bool replaces = precommit->replace || source->done || only_added;
+    const bool replaces =
+        precommit->replace || source->done || only_added || use == PRECOMMIT_OWN_ROWS;
 
     TG_CHECK(source->point->txn != 0 && message->mode == READ_TABLET_ROWS);
     if (use == PRECOMMIT_KEYS_BEFORE && replaces) {
@@ -86,7 +87,7 @@ static void add_precommit(struct tablet_source *source, enum precommit_use use)
     message->precommit.replace = replaces;
     if (replaces)
         message->required_version = 0;
-    else
+    if (!replaces || use == PRECOMMIT_OWN_ROWS)
         message->precommit_use = use;
     source->done = precommit->rowset_count == 0;
 }

@@ -309,7 +309,7 @@ def test_strict_includes_strict_mode(tool):
     assert "nothing was loaded" in tool.load("t", "1,25/12/24,a\n", "--strict", status=1)
     tool.load("t", "1,,\n", "--strict", "-Hstrict_mode:true", status=1)
     tool.load("t", '1,,\n2,"",""\n', "--strict")
-    assert tool.rows("t") == [[1, None, ""], [2, None, ""]]
+    assert tool.rows("t") == [[1, None, None], [2, None, ""]]
 
 
 def test_empty_fields_are_null_in_expressions_and_generated_keys(tool):
@@ -339,11 +339,47 @@ def test_dots_next_to_decimal_commas_stay_text(tool):
     assert tool.rows("u")[0] == [1, 2.5, 1.2, 1.2]
 
 
-def test_new_table_warns_of_shared_keys(tool):
-    flags = "--create", "--key=id"
-    assert "keeps 2 of 4 rows" in tool.load("t", "id,v\n1,a\n1,b\n,c\n,d\n", *flags)
-    assert "keeps 1 of 2 rows" in tool.load("u", ["id,v\n1,a\n", '{"id":1}'], *flags)
-    assert "warning" not in tool.load("v", "id,v\n1,a\n2,a\n", *flags)
+def test_empty_field_is_null_in_a_nullable_column(tool):
+    tool.c.sql("CREATE DATABASE d")
+    for table, definition in {
+        "u": "(k VARCHAR(9), a STRING DEFAULT 'x', b STRING NOT NULL) UNIQUE KEY(k) "
+        "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')",
+        "g": "(k VARCHAR(9), a STRING REPLACE, b STRING REPLACE_IF_NOT_NULL) AGGREGATE KEY(k)",
+        "p": "(k VARCHAR(9), a VARCHAR(9), b ENUM('x')) DUPLICATE KEY(k, a) "
+        "PARTITION BY LIST(a) (PARTITION blank VALUES IN (''))",
+    }.items():
+        tool.c.sql(f"CREATE TABLE {table} {definition}", "d")
+
+    def stored(table, text, *flags):
+        assert "warning" not in tool.load(table, text, "--overwrite", *flags)
+        return tool.rows(table)
+
+    blank = "k,a,b\n,,\n"
+    for flags in [], ["--lenient"], ["--strict"], ["--columns=k,a,b", "--first-line=skip"]:
+        assert stored("u", blank, *flags) == [["", None, ""]]
+    assert stored("u", 'k,a,b\n"","",""\n"q",,"r"\n') == [["", "", ""], ["q", None, "r"]]
+    assert stored("u", '{"k": "", "a": "", "b": ""}') == [["", "", ""]]
+    assert stored("g", blank) == [["", None, None]]
+    assert stored("p", blank) == [[None, "", None]]
+    for flag in "--keep-empty", "-Hempty_field_as_null:false":
+        assert stored("u", blank, flag) == [["", "", ""]]
+    tool.load("u", blank, "-Hpartial_columns:true")
+    assert tool.rows("u") == [["", None, ""]]
+    assert stored("u", "\t\t\n", "--raw") == [["", "", ""]]
+
+    # Expressions see the empty string.
+    skip = "--first-line=skip"
+    assert stored("u", blank, skip, "--columns=k,x,b,a=x") == [["", "", ""]]
+    assert stored("u", blank, skip, "--columns=k,a,x,b=concat(a,x,'!')") == [["", None, "!"]]
+    assert stored("u", blank, "--where=a = ''", "--partitions=u") == [["", None, ""]]
+    tool.load("u", blank, "-Hmerge_type:MERGE", "-Hdelete:a = ''")
+    assert tool.rows("u") == []
+
+    check = "--check=SELECT k FROM u WHERE a IS NULL"
+    assert "Check failed" in tool.load("u", blank, check, status=1)
+    for label in [], ["--label=blank"]:
+        assert "Loaded 1 row" in tool.load("g", blank, "--keep-empty", *label)
+        assert "Already" in tool.load("g", blank, *label)
 
 
 def test_new_table_allows_the_partial_update(tool):
@@ -494,7 +530,7 @@ def test_nothing_is_lost_silently(tool):
         'p: 2 values became NULL, such as "n/a"',
         's: 1 value truncated, such as "abc"',
     ]
-    assert tool.rows("t") == [[1, "ab", None], [2, "ab", 1.3], [3, "", None], [4, "ab", None]]
+    assert tool.rows("t") == [[1, "ab", None], [2, "ab", 1.3], [3, None, None], [4, "ab", None]]
     assert "skipped 1 bad row" in tool.load("t", "5,a,1\n6\n", "--max-filter-ratio", "0.5")
 
 

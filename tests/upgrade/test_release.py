@@ -19,6 +19,7 @@ import background
 import routine_load
 import test_routine_load_avro as avro
 import tide
+import tidegate
 from change_stream import ChangeStream, create_table
 from export_history import Export
 from features import MODELS, Features
@@ -453,6 +454,32 @@ def test_labels_and_reports_of_level_4(release, cluster):
         assert "why" in [i.get("comment") for i in c.status("/api/d/t/_timeline")["instants"]]
         problems = {problem["name"] for problem in c.status("/api/status")["problems"]}
         assert {"precommit_expired", "tables_stopped"} <= problems
+
+
+def test_empty_fields_and_shared_keys_during_the_upgrade(release, cluster, tmp_path, monkeypatch):
+    c = cluster(1, 1, tide.WAIT_VISIBLE, programs=release)
+    monkeypatch.setenv("TIDEGATE_URL", c.address())
+    path = tmp_path / "blank.csv"
+    path.write_text("k,v\n1,a\n2,\n")
+    for table, label in ("derived", []), ("given", ["--label=given"]):
+        tide.run(f"{release}/tidegate", "load", f"d.{table}", path, "--create", "--key=k", *label)
+
+    def load(table, *flags):
+        return tide.run("tidegate", "load", f"d.{table}", path, *flags, status=None)
+
+    for step, _ in enumerate(upgrade_in_turn(c)):
+        assert "Already loaded" in load("derived", "--shared-keys=refuse")
+        assert "Already used" in load("given", "--label=given", "--shared-keys=refuse")
+        table, is_old = f"t{step}", step == 0
+        assert ("stay empty strings" in load(table, "--create", "--key=k")) == is_old
+        assert c.scan(table)[1] == ["2", '""' if is_old else "\\N"]
+        checked = load(table, "--overwrite", f"--check=SELECT k FROM {table} WHERE v IS NULL")
+        assert "nothing was loaded" in checked
+        counted = load(table, "--overwrite", "--shared-keys=refuse")
+        if step != 2:  # the level may be rising
+            assert ("Loaded 2 rows" if step == 3 else "could not be counted") in counted
+        with tidegate.connect(c.address()) as client:
+            assert client.load(f"d.{table}", {"k": [3, 3]}).rows == 2
 
 
 def upgrade_at_once(c):

@@ -230,15 +230,31 @@ static void sort_rows(struct memtable_scratch *s, const struct vector *const *ke
     }
 }
 
-/* Keeps the last row of each key. Returns the new row count. */
-static uint32_t keep_newest(uint32_t *order, uint32_t rows, const struct vector *const *keys,
-                            uint32_t key_count)
+/* Combining rows with rules would make a floating-point sum depend on where segments end. */
+static bool keeps_newest(const struct schema *schema)
 {
+    return schema->key_model != KEY_DUPLICATE && !schema_has_rules(schema);
+}
+
+/* Finds the rows that a later one with the same key follows in `order`. Counts them unless `shared` is
+ * NULL, and removes them if only the newest is kept. Returns the new row count. */
+static uint32_t merge_equal_keys(const struct schema *schema, uint32_t *order, uint32_t rows,
+                                 const struct vector *const *keys, struct shared_keys *shared)
+{
+    const bool removes = keeps_newest(schema);
     uint32_t kept = 0;
 
-    for (uint32_t i = 0; i < rows; i++)
-        if (i + 1 == rows || row_key_compare(keys, order[i], keys, order[i + 1], key_count) != 0)
+    if (!removes && shared == NULL)
+        return rows;
+    for (uint32_t i = 0; i < rows; i++) {
+        const bool is_newest = i + 1 == rows || row_key_compare(keys, order[i], keys, order[i + 1],
+                                                                schema->key_count) != 0;
+
+        if (!is_newest && shared != NULL)
+            shared_keys_add_row(shared, schema, keys, order[i]);
+        if (is_newest || !removes)
             order[kept++] = order[i];
+    }
     return kept;
 }
 
@@ -273,17 +289,10 @@ static int permute(struct memtable_scratch *s, const struct memtable *m, uint32_
     return 0;
 }
 
-/* Combining rows with rules would make a floating-point sum depend on where segments end. */
-static bool keeps_newest(const struct schema *schema)
-{
-    return schema->key_model != KEY_DUPLICATE && !schema_has_rules(schema);
-}
-
 int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
-                  const struct vector *const **columns, uint32_t *rows)
+                  const struct vector *const **columns, uint32_t *rows, struct shared_keys *shared)
 {
     const uint32_t key_count = memtable->schema->key_count;
-    const bool unique = keeps_newest(memtable->schema);
     uint32_t count = memtable->rows;
     int err = scratch_reserve(scratch, count);
 
@@ -292,15 +301,16 @@ int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
     use_columns(scratch, memtable);
     const struct vector *const *keys = (const struct vector *const *)scratch->pointers;
     struct key_order order = key_order_check(keys, key_count, count, scratch->ties);
+    const bool has_keys_to_merge =
+        order.duplicates && (keeps_newest(memtable->schema) || shared != NULL);
     if (!order.sorted) {
         sort_rows(scratch, keys, key_count, count);
-    } else if (unique && order.duplicates) {
+    } else if (has_keys_to_merge) {
         for (uint32_t i = 0; i < count; i++)
             scratch->order[i] = i;
     }
-    if (!order.sorted || (unique && order.duplicates)) {
-        if (unique)
-            count = keep_newest(scratch->order, count, keys, key_count);
+    if (!order.sorted || has_keys_to_merge) {
+        count = merge_equal_keys(memtable->schema, scratch->order, count, keys, shared);
         err = permute(scratch, memtable, count);
     }
     *columns = (const struct vector *const *)scratch->pointers;
@@ -310,10 +320,10 @@ int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
 
 int memtable_sort_groups(struct memtable *memtable, struct memtable_scratch *scratch,
                          const uint32_t *order, const uint32_t *starts, uint32_t group_count,
-                         uint32_t *sizes, const struct vector *const **columns)
+                         uint32_t *sizes, const struct vector *const **columns,
+                         struct shared_keys *shared)
 {
     const uint32_t key_count = memtable->schema->key_count;
-    const bool unique = keeps_newest(memtable->schema);
     uint32_t count = 0;
     int err = scratch_reserve(scratch, starts[group_count]);
 
@@ -327,8 +337,7 @@ int memtable_sort_groups(struct memtable *memtable, struct memtable_scratch *scr
         sizes[g] = starts[g + 1] - starts[g];
         memcpy(rows, order + starts[g], sizes[g] * sizeof *rows);
         merge_sort(rows, scratch->merge, sizes[g], *columns, key_count);
-        if (unique)
-            sizes[g] = keep_newest(rows, sizes[g], *columns, key_count);
+        sizes[g] = merge_equal_keys(memtable->schema, rows, sizes[g], *columns, shared);
     }
     return permute(scratch, memtable, count);
 }

@@ -10,6 +10,7 @@
 
 #include "common/catalog/schema.h"
 #include "common/types/vector.h"
+#include "participant/storage/rowset/shared_keys.h"
 
 enum { MEMTABLE_ROWS_MAX = 64 * 1024 }; /* rows per segment */
 
@@ -39,14 +40,16 @@ struct memtable_scratch *memtable_scratch_open(void);
 void memtable_scratch_close(struct memtable_scratch *scratch);
 
 /* Sorts stably by key. The result has column_count columns of *rows rows and is valid until the
- * memtable or the scratch is used again. Errors: TG_NOMEM, TG_LIMIT. */
+ * memtable or the scratch is used again. Unless `shared` is NULL, the rows that share a key are added
+ * to it, whether or not the result keeps them. Errors: TG_NOMEM, TG_LIMIT. */
 int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
-                  const struct vector *const **columns, uint32_t *rows);
+                  const struct vector *const **columns, uint32_t *rows, struct shared_keys *shared);
 
 /* Like memtable_sort, but sorts groups of rows separately, and returns one group after another. Group g is
  * order[starts[g] .. starts[g + 1]), and sizes[g] receives the number of its rows that remain. */
 int memtable_sort_groups(struct memtable *memtable, struct memtable_scratch *scratch,
                          const uint32_t *order, const uint32_t *starts, uint32_t group_count,
-                         uint32_t *sizes, const struct vector *const **columns);
+                         uint32_t *sizes, const struct vector *const **columns,
+                         struct shared_keys *shared);
 
 #endif

@@ -537,6 +537,8 @@ static int add_precommit(struct tablet_cursor *c, struct tg_errmsg *msg)
     const struct merge_options keys = {
         .schema = &r->schema, .merge = true, .from = buf_slice(&r->from), .to = buf_slice(&r->to)};
     const bool is_ordered = r->in_key_order || r->schema.key_model != KEY_DUPLICATE;
+    const bool is_difference =
+        r->precommit_use == PRECOMMIT_KEYS_BEFORE || r->precommit_use == PRECOMMIT_KEYS_AFTER;
     struct buf inputs = BUF_INIT;
     bool is_bulk;
     int err = precommit_inputs_list(c->store, r, &inputs, &is_bulk, msg);
@@ -545,7 +547,7 @@ static int add_precommit(struct tablet_cursor *c, struct tg_errmsg *msg)
     c->written = NULL;
     if (err == 0 && r->precommit_use != PRECOMMIT_KEYS_BEFORE)
         buf_append(is_bulk && !is_ordered ? &c->sequential : &c->merged, inputs.data, inputs.len);
-    if (err == 0 && r->precommit_use != PRECOMMIT_ALL_ROWS)
+    if (err == 0 && is_difference)
         err = merge_cursor_open(c->store, r->tablet, (const void *)inputs.data,
                                 r->precommit.rowset_count, &keys, slice_of(NULL, 0), &c->written,
                                 msg);
@@ -663,8 +665,11 @@ int tablet_cursor_open_filtered(struct store *store, struct tablet_set *tablets,
 {
     struct tablet_cursor *c = tg_must_malloc(sizeof *c);
 
-    *c = (struct tablet_cursor){
-        .store = store, .tablets = tablets, .request = *request, .filter = filter, .raw = raw};
+    *c = (struct tablet_cursor){.store = store,
+                                .tablets = tablets,
+                                .request = *request,
+                                .filter = filter,
+                                .raw = raw || request->precommit_use == PRECOMMIT_OWN_ROWS};
     buf_init(&c->request.position);
     buf_append(&c->request.position, request->position.data, request->position.len);
     if (request->mode == READ_TABLET_ROWS)

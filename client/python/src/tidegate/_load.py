@@ -11,6 +11,7 @@ from typing import Any, Literal, TypeAlias
 from ._digest import COMMAND_MARK, digest_of, stored_digest, with_digest
 from ._http import Transient, Transport, as_text, expect, log, route
 from ._input import Input, InputFailure
+from ._keys import REPORT_HEADERS, KeyReport, SharedKeys
 from ._progress import Progress
 from ._schema import TableName
 from .errors import Error, InputConsumedError, RequestError
@@ -64,6 +65,7 @@ class Load:
         exact: Exact,
         progress: bool | None,
         options: dict[str, Any],
+        shared_keys: SharedKeys = "warn",
     ) -> None:
         if reserved := RESERVED_OPTIONS & options.keys():
             raise TypeError(f"{reserved.pop()} is not an option of this load")
@@ -71,6 +73,7 @@ class Load:
             raise ValueError(f'exact must be True, False or "allow_rounding", not {exact!r}')
         self.name = name
         self.source = source
+        self.keys = KeyReport(name, shared_keys)
         self._http = http
         self._progress = progress
         # They go into the URL, where a misspelled or unsupported one is refused, not ignored.
@@ -112,7 +115,8 @@ class Load:
         with contextlib.closing(Progress(str(self.name), self.source, self._progress)) as progress:
             try:
                 body = self.source.body(progress.update)
-                return expect(self._http.send("POST", target, body=body), "Status")
+                response = self._http.send("POST", target, headers=REPORT_HEADERS, body=body)
+                return self.keys.note(expect(response, "Status"))
             except Transient as failure:
                 if (holder := LABEL_IN_USE.search(str(failure))) and not failure.may_have_applied:
                     state = "RUNNING" if holder[2] == "PREPARE" else holder[2]

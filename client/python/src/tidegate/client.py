@@ -11,11 +11,14 @@ import pyarrow as pa
 from . import _read, _sql
 from ._http import Transport
 from ._input import Data, Input
+from ._keys import SharedKeys
 from ._load import Exact, Load, LoadResult
 from ._read import Changes
 from ._schema import TableName
 from .producer import Producer
-from .transaction import Transaction
+from .transaction import Transaction, commit_checked
+
+TRANSACTION_TIMEOUT_S = 3600
 
 
 def connect(
@@ -86,6 +89,7 @@ class Client:
         create: bool = False,
         key: str | Sequence[str] | None = None,
         exact: Exact = True,
+        shared_keys: SharedKeys = "warn",
         progress: bool | None = None,
         **options: Any,
     ) -> LoadResult:
@@ -104,6 +108,9 @@ class Client:
             key: The columns of the table's unique key. A new table without one keeps every row.
             exact: With True, the load fails unless each value and column is stored as given.
                 "allow_rounding" lets digits of fractions be rounded. False converts as Doris does.
+            shared_keys: What to do if rows of `data` share a unique key. "warn" logs a warning, but
+                can miss rows that are far apart. "refuse" finds all, and raises RequestError; the
+                load then runs as a transaction, with its default timeout. "allow" does neither.
             progress: Whether to show a progress bar; by default, if standard error is a terminal.
             **options: Options of a Stream Load, such as overwrite=True or if_version=7.
 
@@ -115,13 +122,21 @@ class Client:
         If `data` itself raises an exception, the load stores nothing and passes it on.
         """
         name, source = TableName.parse(table), Input(data, has_digest=label is not None)
-        load = Load(self._http, name, source, exact, progress, options)
+        load = Load(self._http, name, source, exact, progress, options, shared_keys)
         is_new = _sql.ensure_table(self._http, name, source.schema, create, key, load.is_partial)
         with _sql.reporting_new_table(name, is_new):
+            if load.keys.refuses:
+                timeout = options.get("timeout") or TRANSACTION_TIMEOUT_S
+                return commit_checked(self._http, load, label, timeout)
             return load.commit(label)
 
     def transaction(
-        self, db: str, *, label: str | None = None, timeout: int = 3600, if_unchanged: bool = False
+        self,
+        db: str,
+        *,
+        label: str | None = None,
+        timeout: int = TRANSACTION_TIMEOUT_S,
+        if_unchanged: bool = False,
     ) -> Transaction:
         """Begins a transaction, whose loads into the tables of `db` commit together.
 

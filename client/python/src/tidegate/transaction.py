@@ -12,6 +12,7 @@ the digest of all loads. The server keeps only the first comment, so the other l
 """
 
 import contextlib
+import dataclasses
 import re
 from collections.abc import Callable, Iterator, Sequence
 from types import TracebackType
@@ -23,6 +24,7 @@ from . import _read, _sql
 from ._digest import stored_digest, with_digest
 from ._http import Retry, Transient, Transport, error_message, expect, log, refusal, route
 from ._input import KEPT_BYTES_MAX, Data, Input
+from ._keys import SharedKeys, check_keys
 from ._load import (
     Exact,
     Load,
@@ -100,26 +102,33 @@ class Transaction:
         create: bool = False,
         key: str | Sequence[str] | None = None,
         exact: Exact = True,
+        shared_keys: SharedKeys = "warn",
         progress: bool | None = None,
         **options: Any,
     ) -> LoadResult:
         """Adds rows for a table of the transaction's database. The arguments are those of
-        `Client.load`. A table that `create` has made stays if the transaction aborts."""
+        `Client.load`. A table that `create` has made stays if the transaction aborts.
+        shared_keys="refuse" applies to all rows that the transaction loads into the table, and is
+        checked by the precommit or commit."""
         self._require("load", "open")
         with self._abandoning():
             name = self._name(table)
             kept = sum(load.source.kept_bytes for load in self._loads)
             source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept, has_digest=not self._owns_label)
-            load = Load(self._http, name, source, exact, progress, options)
+            load = Load(self._http, name, source, exact, progress, options, shared_keys)
             is_new = not self._is_repeated and _sql.ensure_table(
                 self._http, name, source.schema, create, key, load.is_partial
             )
-            self._loads.append(load)
             with _sql.reporting_new_table(name, is_new):
-                response = self._http.retry(f"load {name}").run(self._send_loads)
-            source.detach()
-            if self._is_repeated:
-                return LoadResult(self.label, source.count_rows(), None, True, response)
+                return self._add(load)
+
+    def _add(self, load: Load) -> LoadResult:
+        """Sends a load. After an error, the caller must abort the transaction."""
+        self._loads.append(load)
+        response = self._http.retry(f"load {load.name}").run(self._send_loads)
+        load.source.detach()
+        if self._is_repeated:
+            return LoadResult(self.label, load.source.count_rows(), None, True, response)
         return load_result(self.label, response)
 
     def precommit(self) -> None:
@@ -127,6 +136,8 @@ class Transaction:
         self._require("precommit", "open", "precommitted")
         with self._abandoning():
             self._http.retry(f"precommit {self.label!r}").run(lambda: self._advance("precommit"))
+            if self.state == "open":
+                check_keys(self._http, self.id, [load.keys for load in self._loads])
         self.state = "precommitted"
 
     def read(self, table: str, **options: Any) -> pa.Table:
@@ -158,7 +169,8 @@ class Transaction:
     def commit(self) -> None:
         """Commits. After OutcomeUnknownError, it can be called again to learn the outcome."""
         self._require("commit", "open", "precommitted", "unknown")
-        if self._condition and self.state == "open":
+        checks_keys = any(load.keys.refuses for load in self._loads)
+        if (self._condition or checks_keys) and self.state == "open":
             self.precommit()
         retry = self._http.retry(f"commit {self.label!r}")
         retry.in_doubt = self.state == "unknown"
@@ -353,6 +365,19 @@ class Transaction:
         except BaseException:
             self._abandon()
             raise
+
+
+def commit_checked(http: Transport, load: Load, label: str | None, timeout: int) -> LoadResult:
+    """Does what `Load.commit` does, but in a transaction, whose precommit checks the keys."""
+    try:
+        with Transaction(http, load.name.db, label, timeout, if_unchanged=False) as txn:
+            result = txn._add(load)
+    except AlreadyCommittedError:
+        rows, version = (result.response.get(f"Existing{name}") for name in ("Rows", "Version"))
+        return dataclasses.replace(
+            result, rows=rows and int(rows), version=version and int(version)
+        )
+    return dataclasses.replace(result, version=txn.versions.get(load.name.table))
 
 
 def _reported_state(error: RequestError) -> str | None:

@@ -74,6 +74,7 @@ static void check(uint8_t key_model, struct row *rows, uint32_t count,
     struct memtable memtable;
     const struct vector *const *columns;
     uint32_t sorted;
+    struct shared_keys shared = {0};
 
     make_schema(&schema, key_model);
     memtable_init(&memtable, &schema);
@@ -84,12 +85,13 @@ static void check(uint8_t key_model, struct row *rows, uint32_t count,
         append(&memtable, rows + at, piece);
         at += piece;
     }
-    assert_int_equal(memtable_sort(&memtable, scratch, &columns, &sorted), 0);
+    assert_int_equal(memtable_sort(&memtable, scratch, &columns, &sorted, &shared), 0);
     qsort(rows, count, sizeof *rows, compare);
-    uint32_t expected = 0;
+    uint32_t expected = 0, merged = 0;
     for (uint32_t i = 0; i < count; i++) {
         bool newer =
             i + 1 < count && rows[i].a == rows[i + 1].a && strcmp(rows[i].b, rows[i + 1].b) == 0;
+        merged += newer;
         if (key_model == KEY_UNIQUE && newer)
             continue;
         assert_true(expected < sorted);
@@ -100,6 +102,7 @@ static void check(uint8_t key_model, struct row *rows, uint32_t count,
         expected++;
     }
     assert_int_equal(sorted, expected);
+    assert_int_equal(shared.merged_rows, merged);
     memtable_close(&memtable);
     schema_close(&schema);
 }

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A load reports only the shared keys among the rows that it sorts together. The exact check therefore
+ * compares the number of loaded rows with the server's count of the transaction's distinct keys. */
+#include "client/cli/load_keys.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "common/base/check.h"
+
+void load_keys_warn(const struct upload *uploads, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct json_value *response = json_doc_root(uploads[i].response);
+        const uint64_t rows = client_json_uint(response, "NumberLoadedRows");
+        const uint64_t merged = client_json_uint(response, "NumberMergedRows");
+        const char *example = client_json_str(response, "SharedKey", "");
+
+        if (merged > 0)
+            fprintf(stderr,
+                    "warning: %s: rows share a key%s%s, so the table keeps at most %" PRIu64
+                    " of %" PRIu64 " rows; choose with --shared-keys refuse or allow\n",
+                    uploads[i].file.path, example[0] != '\0' ? ", such as " : "", example,
+                    rows - merged, rows);
+    }
+}
+
+/* Sets *doc to the server's count. The caller closes it, also after an error. */
+static int count_keys(struct destination *d, const struct client_options *options,
+                      struct json_doc **doc)
+{
+    struct client *client = NULL;
+    struct http_reply reply = {0};
+    struct buf target = BUF_INIT;
+    int err = client_open(options, &client, &d->msg);
+
+    client_target(&target, d->db, d->table, "_scan");
+    buf_printf(&target, "?txn_id=%" PRIu64 "&count_keys=true", d->txn);
+    TG_CHECK_MEMORY(buf_cstr(&target) != NULL);
+    if (err == 0) {
+        client_choose_address(client);
+        err = client_request(client, "GET", buf_cstr(&target), NULL, NULL, 0, &reply, &d->msg);
+    }
+    if (err == 0 && json_doc_parse(reply.body.data, reply.body.len, NULL, doc, NULL) != 0)
+        err = client_unexpected_response(&reply, &d->msg);
+    if (err == 0 && json_value_get(json_doc_root(*doc), "keys") == NULL)
+        err = client_response_error(json_doc_root(*doc), &d->msg);
+    http_reply_close(&reply);
+    buf_close(&target);
+    client_close(client);
+    return err != 0 ? tg_wrap(&d->msg, err, "the keys could not be counted") : 0;
+}
+
+static int compare_counts(struct destination *d, const struct json_value *counted,
+                          const struct upload *uploads, size_t count)
+{
+    const uint64_t keys = client_json_uint(counted, "keys");
+    const char *example = client_json_str(counted, "shared_key", "");
+    uint64_t rows = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        const struct json_value *response = json_doc_root(uploads[i].response);
+
+        rows += client_json_uint(response, "NumberLoadedRows");
+        if (example[0] == '\0')
+            example = client_json_str(response, "SharedKey", "");
+    }
+    if (keys == rows)
+        return 0;
+    return tg_fail(&d->msg, TG_REFUSED,
+                   "rows share a key%s%s: the %" PRIu64 " rows for table %s.%s have %" PRIu64
+                   " distinct key%s; correct the input, or omit --shared-keys refuse",
+                   example[0] != '\0' ? ", such as " : "", example, rows, d->db, d->table, keys,
+                   keys == 1 ? "" : "s");
+}
+
+int load_keys_check(struct destination *d, const struct client_options *options,
+                    const struct upload *uploads, size_t count)
+{
+    struct json_doc *doc = NULL;
+    int err = count_keys(d, options, &doc);
+
+    if (err == 0)
+        err = compare_counts(d, json_doc_root(doc), uploads, count);
+    json_doc_close(doc);
+    return err;
+}
