@@ -32,6 +32,8 @@ enum feature {
     FEATURE_INPUT_DIGESTS = 5,
     /* A client can begin a transaction that its next attempt may abort. */
     FEATURE_PREEMPTION = 5,
+    /* A replica returns the rows of a precommitted transaction alone (PRECOMMIT_OWN_ROWS). */
+    FEATURE_KEY_COUNTS = 5,
 };
 
 /* Whether a cluster at `level` has the feature. A participant passes the level from a response of

@@ -29,7 +29,7 @@ tide.sql("CREATE DATABASE IF NOT EXISTS d")
 try:
     with tide.transaction("d", label=label) as txn:
         txn.load("feed", frame, create=True, evolve=True, key="day,id", partition_by="day",
-                 overwrite=True, partitions="*", unique_keys=True)
+                 overwrite=True, partitions="*", shared_keys="refuse")
         txn.precommit()
         assert txn.sql("{CHECK}").num_rows == 0
 except tidegate.AlreadyCommittedError:
@@ -38,9 +38,7 @@ except tidegate.AlreadyCommittedError:
 
 
 def command_job(c, path):
-    flags = (
-        "--create --evolve --key day,id --partition-by day --overwrite --partitions * --unique-keys"
-    )
+    flags = "--create --evolve --key day,id --partition-by day --overwrite --partitions * --shared-keys refuse"
     command = [os.path.join(tide.BIN, "tidegate"), "load", "--url", c.address(), "d.feed", path]
     return [*command, *flags.split(), "--label", path.stem, "--check", CHECK]
 

@@ -468,15 +468,40 @@ def test_daily_job_during_the_upgrade(release, cluster, tmp_path):
         is_upgraded = c.coordinators[0].programs == tide.BIN
         output = tide.run("tidegate", *load, "--label", "old", status=0 if is_upgraded else 1)
         assert ("could not be compared" if is_upgraded else "are upgraded") in output
-        check = f"SELECT * FROM t{step} WHERE id < 0"
-        tide.run(
-            "tidegate", *load[:3], f"d.t{step}", path, "--create", "--check", check, "-l", step
-        )
+        check = "--keep-empty", f"--check=SELECT * FROM t{step} WHERE id < 0"
+        tide.run("tidegate", *load[:3], f"d.t{step}", path, "--create", *check, "-l", step)
         with tidegate.connect(c.address()) as client:
             with client.transaction("d", label=f"python{step}") as txn:
                 txn.load("frames", {"k": [step], "at": [NOW]}, create=True, evolve=True)
             assert client.read("d.frames").num_rows == step + 1
     assert len(c.scan("t")) == 4
+
+
+def test_empty_fields_and_shared_keys_during_the_upgrade(release, cluster, tmp_path, monkeypatch):
+    c = cluster(1, 1, tide.WAIT_VISIBLE, programs=release)
+    monkeypatch.setenv("TIDEGATE_URL", c.address())
+    path = tmp_path / "blank.csv"
+    path.write_text("k,v\n1,a\n2,\n")
+    for table, label in ("derived", []), ("given", ["--label=given"]):
+        tide.run(f"{release}/tidegate", "load", f"d.{table}", path, "--create", "--key=k", *label)
+
+    def load(table, *flags):
+        return tide.run("tidegate", "load", f"d.{table}", path, *flags, status=None)
+
+    for step, _ in enumerate(upgrade_in_turn(c)):
+        assert "Already loaded" in load("derived", "--shared-keys=refuse")
+        if step >= 2:  # the coordinator can describe the label
+            assert "Already used" in load("given", "--label=given", "--shared-keys=refuse")
+        table, is_old = f"t{step}", step == 0
+        assert ("stay empty strings" in load(table, "--create", "--key=k")) == is_old
+        assert c.scan(table)[1] == ["2", '""' if is_old else "\\N"]
+        checked = load(table, "--overwrite", f"--check=SELECT k FROM {table} WHERE v IS NULL")
+        assert "nothing was loaded" in checked
+        counted = load(table, "--overwrite", "--shared-keys=refuse")
+        if step != 2:  # the level may be rising
+            assert ("Loaded 2 rows" if step == 3 else "could not be counted") in counted
+        with tidegate.connect(c.address()) as client:
+            assert client.load(f"d.{table}", {"k": [3, 3]}).rows == 2
 
 
 def upgrade_at_once(c):

@@ -11,6 +11,7 @@ from typing import Any, Literal, TypeAlias
 from ._digest import PREFIX, digest_of
 from ._http import Transient, Transport, as_text, expect, route
 from ._input import Input, InputFailure
+from ._keys import REPORT_HEADERS, KeyReport, SharedKeys
 from ._label import EarlierLoad, LabelInUse, check_same_digest, earlier_load, preempt
 from ._progress import Progress
 from ._schema import TableName
@@ -57,6 +58,7 @@ class Load:
         exact: Exact,
         progress: bool | None,
         options: dict[str, Any],
+        shared_keys: SharedKeys = "warn",
     ) -> None:
         if reserved := RESERVED_OPTIONS & options.keys():
             raise TypeError(f"{reserved.pop()} is not an option of this load")
@@ -64,6 +66,7 @@ class Load:
             raise ValueError(f'exact must be True, False or "allow_rounding", not {exact!r}')
         self.name = name
         self.source = source
+        self.keys = KeyReport(name, shared_keys)
         self._http = http
         self._progress = progress
         # They go into the URL, where a misspelled or unsupported one is refused, not ignored.
@@ -96,12 +99,13 @@ class Load:
 
     def send(self, digest: str | None = None, **transaction: object) -> dict[str, Any]:
         """Makes one attempt, and returns the response if it was a success."""
-        headers = {"digest": digest} if digest else {}  # release 0.4.0 would refuse it in the URL
+        headers = REPORT_HEADERS | ({"digest": digest} if digest else {})
         target = route(*self.name, "_load", **self._options | transaction)
         with contextlib.closing(Progress(str(self.name), self.source, self._progress)) as progress:
             try:
                 body = self.source.body(progress.update)
-                return expect(self._http.send("POST", target, headers=headers, body=body), "Status")
+                response = self._http.send("POST", target, headers=headers, body=body)
+                return self.keys.note(expect(response, "Status"))
             except Transient as failure:
                 if (holder := LABEL_IN_USE.search(str(failure))) and not failure.may_have_applied:
                     state = "RUNNING" if holder[2] == "PREPARE" else holder[2]

@@ -26,6 +26,7 @@ import pyarrow as pa
 from . import _read, _sql
 from ._http import Retry, Transient, Transport, error_message, expect, log, refusal, route
 from ._input import KEPT_BYTES_MAX, Data, Input
+from ._keys import SharedKeys, check_keys
 from ._label import EarlierLoad, LabelInUse, earlier_load, preempt
 from ._load import (
     Exact,
@@ -109,18 +110,21 @@ class Transaction:
         create: bool = False,
         key: str | Sequence[str] | None = None,
         exact: Exact = True,
+        shared_keys: SharedKeys = "warn",
         progress: bool | None = None,
         **options: Any,
     ) -> LoadResult:
         """Adds rows for a table of the transaction's database. The arguments are those of
-        `Client.load`. A table that `create` has made stays if the transaction aborts."""
+        `Client.load`. A table that `create` has made stays if the transaction aborts.
+        shared_keys="refuse" applies to all rows that the transaction loads into the table, and is
+        checked by the precommit or commit."""
         self._require("load", "open")
         with self._abandoning():
             self._start()
             name = self._name(table)
             kept = sum(load.source.kept_bytes for load in self._loads)
             source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept, has_digest=not self._owns_label)
-            load = Load(self._http, name, source, exact, progress, options)
+            load = Load(self._http, name, source, exact, progress, options, shared_keys)
             is_new = not self._is_repeated and _sql.ensure_table(
                 self._http, name, source.schema, create, key, load.is_partial
             )
@@ -135,6 +139,8 @@ class Transaction:
         with self._abandoning():
             self._start()
             self._http.retry(f"precommit {self.label!r}").run(lambda: self._advance("precommit"))
+            if self.state == "open":
+                check_keys(self._http, self.id, [load.keys for load in self._loads])
         self.state = "precommitted"
 
     def read(self, table: str, **options: Any) -> pa.Table:
@@ -167,7 +173,8 @@ class Transaction:
         """Commits. After OutcomeUnknownError, it can be called again to learn the outcome."""
         self._require("commit", "open", "precommitted", "unknown")
         self._start()
-        if self._condition and self.state == "open":
+        checks_keys = any(load.keys.refuses for load in self._loads)
+        if (self._condition or checks_keys) and self.state == "open":
             self.precommit()
         retry = self._http.retry(f"commit {self.label!r}")
         retry.in_doubt = self.state == "unknown"
@@ -350,9 +357,9 @@ class Transaction:
             raise
 
 
-def commit_stream(http: Transport, load: Load, label: str) -> LoadResult:
-    """Stores a stream under the user's label. Its digest is known only after its rows have been sent,
-    so it takes a transaction, whose commit carries the digest."""
+def commit_in_transaction(http: Transport, load: Load, label: str | None) -> LoadResult:
+    """Does what `Load.commit` does, for a load that needs a step between its rows and its commit: to
+    check its keys, or to send the digest of a stream."""
     txn = Transaction(http, load.name.db, label, load.timeout, if_unchanged=False)
     try:
         with txn:
