@@ -34,7 +34,8 @@ static bool reads_table(const struct sql_statement *statement, const char *db, c
 
 int load_check_validate(const char *db, const char *table, const char *query, struct tg_errmsg *msg)
 {
-    struct sql_session session = {.time_zone = "+00:00"};
+    /* With any transaction, the parser refuses what it will refuse in the check itself. */
+    struct sql_session session = {.time_zone = "+00:00", .precommit_txn = 1};
     struct memory_budget memory = {
         .limit = PARSE_BYTES_MAX, .holders = "a check", .advice = "simplify its query"};
     struct sql_context ctx = {.session = &session,

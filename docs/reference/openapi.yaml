@@ -2490,7 +2490,8 @@ components:
       description: >-
         Reads the tables of this precommitted transaction as they would be if it committed now. Needs the right
         to commit it. A statement must be a SELECT. It reads other tables as committed, and fails if it
-        reads no table of the transaction.
+        reads no table of the transaction. In the statement or in `where`, a value that cannot be converted and a
+        string in double quotes are errors.
       schema: {type: integer, format: int64}
     read_label:
       name: label

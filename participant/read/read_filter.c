@@ -35,7 +35,7 @@ static struct expr *resolve(void *ctx, const char *name)
     if (f->inputs[at] == NULL)
         f->inputs[at] = expr_input(f->program, column->type, column->tree);
     f->reads_values |= (uint32_t)index >= f->schema->key_count;
-    return expr_declare(f->inputs[at], column);
+    return expr_declare(expr_name_input(f->inputs[at], column->name), column);
 }
 
 static int check(const struct read_filter *f)
@@ -60,6 +60,8 @@ int read_filter_open(const struct read_request *request, const struct schema *sc
     f->program =
         expr_program_open(&(struct expr_env){.zone = &terms->zone, .now_us = request->now_us});
     expr_program_refuse_ambiguous_comparisons(f->program);
+    if (request->refuses_losses)
+        expr_program_refuse_losses(f->program);
     expr_program_watch(f->program, stop);
     f->condition = expr_bind_predicate(f->program, request->where.root, resolve, f);
     return check(f);
@@ -114,5 +116,7 @@ int read_filter_selects(const struct read_filter *filter, uint32_t row)
         return 1;
     if (state & EXPR_FAULTS)
         return tg_fail(filter->msg, TG_INVALID, "parameter where: %s", expr_fault_text(state));
+    if (!expr_check_loss(filter->condition, row))
+        return expr_program_error(filter->program, filter->msg);
     return filter->result->fixed[row] != 0;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The where= parameter of a change feed. Other reads are filtered by the replicas (tablet_scan.h). */
+/* Applies a condition on the node that runs a read: that of a change feed, or of a read whose terms have
+ * needs_filter. Other reads are filtered by the replicas (tablet_scan.h). */
 #ifndef TG_PARTICIPANT_READ_READ_FILTER_H
 #define TG_PARTICIPANT_READ_READ_FILTER_H
 
@@ -16,7 +17,7 @@ int read_filter_open(const struct read_request *request, const struct schema *sc
 void read_filter_close(struct read_filter *filter);
 /* Evaluates a batch whose columns are those of terms->ids. Accepts NULL. */
 int read_filter_run(struct read_filter *filter, const struct vector *columns, uint32_t rows);
-/* Returns 1 if a row of that batch is selected, 0 if not, or TG_INVALID if it has a fault. */
+/* Returns 1 if a row of that batch is selected, 0 if not, or TG_INVALID if it has a fault or a refused loss. */
 int read_filter_selects(const struct read_filter *filter, uint32_t row);
 
 #endif

@@ -6,10 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/base/knob.h"
+#include "common/base/memory_account.h"
 #include "participant/read/arrow_result.h"
 #include "participant/read/parallel_read.h"
+#include "participant/read/read_filter.h"
 #include "participant/read/sum_parts.h"
 #include "participant/storage/rowset/apply_row.h"
 
@@ -150,6 +153,68 @@ static int write_rows(void *data, const struct vector *columns, const struct vec
     return err;
 }
 
+/* Passes the rows that match the request's condition to write_rows, up to the request's limit. */
+struct filtered_output {
+    struct output *out;
+    struct read_filter *filter;
+    struct vector *matches; /* the columns of out->terms */
+    uint64_t remaining;
+};
+
+static int write_matches(void *data, const struct vector *columns, const struct vector *versions,
+                         uint32_t rows)
+{
+    struct filtered_output *f = data;
+    uint32_t count = 0;
+
+    if (rows == 0)
+        return 0;
+    uint32_t *selected = memory_alloc(rows * sizeof *selected);
+    int err = selected != NULL ? read_filter_run(f->filter, columns, rows) : TG_NOMEM;
+
+    for (uint32_t row = 0; row < rows && count < f->remaining && err == 0; row++) {
+        const int selects = read_filter_selects(f->filter, row);
+
+        if (selects > 0)
+            selected[count++] = row;
+        else
+            err = selects;
+    }
+    for (uint32_t i = 0; i < f->out->terms->column_count; i++) {
+        vector_init(&f->matches[i], columns[i].type);
+        if (count > 0 && err == 0)
+            err = vector_gather(&f->matches[i], &columns[i], selected, count);
+    }
+    if (count > 0 && err == 0 && (err = write_rows(f->out, f->matches, versions, count)) == 0)
+        f->remaining -= count;
+    for (uint32_t i = 0; i < f->out->terms->column_count; i++)
+        vector_close(&f->matches[i]);
+    memory_free(selected);
+    return f->remaining == 0 ? TG_CANCELED : err;
+}
+
+static int read_filtered(struct output *out, const struct table_reader_context *context,
+                         struct table_read read, struct tg_errmsg *msg)
+{
+    if (out->overflow != NULL) /* nothing bounds the rows that the filter discards */
+        return TG_LIMIT;
+    struct read_terms terms = *out->terms; /* borrows; the filter adds its columns to this copy */
+    struct filtered_output f = {.out = out,
+                                .matches = tg_must_calloc(terms.column_count, sizeof *f.matches),
+                                .remaining = read.limit != 0 ? read.limit : UINT64_MAX};
+    int err =
+        read_filter_open(out->request, &out->point->schema, &terms, read.stop, &f.filter, msg);
+
+    read.column_count = terms.column_count;
+    read.limit = 0;
+    if (err == 0)
+        err = out->request->parallel ? parallel_read_run(context, &read, write_matches, &f, msg)
+                                     : table_reader_run(context, &read, write_matches, &f, msg);
+    read_filter_close(f.filter);
+    free(f.matches);
+    return f.remaining == 0 ? 0 : err;
+}
+
 static void write_stats(struct output *out)
 {
     buf_printf(&out->text,
@@ -192,9 +257,10 @@ static int run_rows(struct output *out, const struct table_reader_context *conte
 
     const bool copies_sums = request->for_backup && request->format == RESULT_ARROW &&
                              out->point->schema.key_model == KEY_AGGREGATE;
-    int err = copies_sums         ? read_sum_parts(out, context, read, msg)
-              : request->parallel ? parallel_read_run(context, &read, write_rows, out, msg)
-                                  : table_reader_run(context, &read, write_rows, out, msg);
+    int err = copies_sums                ? read_sum_parts(out, context, read, msg)
+              : out->terms->needs_filter ? read_filtered(out, context, read, msg)
+              : request->parallel        ? parallel_read_run(context, &read, write_rows, out, msg)
+                                         : table_reader_run(context, &read, write_rows, out, msg);
 
     if (err == TG_LIMIT && out->overflow != NULL)
         *out->overflow = true;

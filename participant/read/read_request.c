@@ -328,13 +328,15 @@ static int get_time_zone(struct parser *p, struct time_zone *zone)
     return err != 0 ? tg_fail(p->msg, err, "could not read time zone '%.64s'", p->text) : 0;
 }
 
-static int get_where(struct parser *p, struct sql_tree *tree)
+static int get_where(struct parser *p, struct read_request *request)
 {
     int err = get(p, "where");
 
     if (err != 0)
         return err == TG_NOT_FOUND ? 0 : err;
-    err = sql_parse_expression(p->text, NULL, tree, p->msg);
+    request->refuses_losses = read_precommit_is_set(&request->precommit);
+    err = request->refuses_losses ? sql_parse_precommit_condition(p->text, &request->where, p->msg)
+                                  : sql_parse_expression(p->text, NULL, &request->where, p->msg);
     return err != 0 ? tg_wrap(p->msg, err == TG_NOMEM ? err : TG_INVALID, "parameter where") : 0;
 }
 
@@ -418,7 +420,7 @@ static int get_all(struct parser *p, struct read_request *request)
         err = get_time_zone(p, &request->zone);
     request->has_zone_parameter = request->zone.name[0] != '\0';
     if (err == 0)
-        err = get_where(p, &request->where);
+        err = get_where(p, request);
     if (err == 0)
         err = get_bool(p, "ignore_indexes", &request->ignore_indexes);
     if (err == 0)

@@ -48,6 +48,8 @@ struct read_request {
     uint64_t limit;            /* 0 = all */
     struct sql_tree where;     /* empty if absent; owned */
     uint64_t now_us;           /* for now() in `where`; the caller sets it */
+    /* `where` belongs to a query of a precommitted transaction; see expr_program_refuse_losses. */
+    bool refuses_losses;
     bool ignore_indexes;
     bool explain; /* return statistics instead of the rows */
     bool in_key_order;
@@ -92,6 +94,8 @@ struct read_terms {
     int rules;                       /* likewise */
     struct buf from, to;             /* encoded keys: owned */
     struct read_condition condition; /* not for changes; owns only `where` */
+    bool
+        needs_filter; /* `condition` is only a part of the request's, which a read_filter must apply */
     uint32_t tablet_count;
     uint32_t *tablets;     /* indexes of the point's tablets that can hold matching rows; owned */
     struct time_zone zone; /* the request's, or else the table's if the read needs one */

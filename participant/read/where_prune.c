@@ -151,7 +151,9 @@ static int print_condition(const struct sql_node *where, const struct read_reque
     return text.err;
 }
 
-static int apply_condition(const struct sql_node *where, const struct read_request *request,
+/* Prunes by `where`, and gives the replicas `sent`, which it implies. Either may be NULL. */
+static int apply_condition(const struct sql_node *where, const struct sql_node *sent,
+                           const struct read_request *request,
                            const struct msg_read_point_reply *point, struct read_terms *terms,
                            struct tg_errmsg *msg)
 {
@@ -171,7 +173,7 @@ static int apply_condition(const struct sql_node *where, const struct read_reque
     if (err != 0 && expr_program_error(program.program, msg) != 0)
         tg_wrap(msg, err, "parameter where");
     schema_program_close(&program);
-    return err != 0 ? err : print_condition(where, request, &terms->condition, msg);
+    return err != 0 || sent == NULL ? err : print_condition(sent, request, &terms->condition, msg);
 }
 
 struct sql_node *where_unexpired(struct sql_builder *b, const struct msg_read_point_reply *point)
@@ -190,18 +192,55 @@ struct sql_node *where_unexpired(struct sql_builder *b, const struct msg_read_po
                          sql_node_call(b, "isnull", column, NULL));
 }
 
+/* a AND b, where NULL stands for true. */
+static struct sql_node *both(struct sql_builder *builder, struct sql_node *a, struct sql_node *b)
+{
+    return a == NULL ? b : b == NULL ? a : sql_node_call(builder, "and", a, b);
+}
+
+/* Returns the operands of AND that cannot lose a value: `node` itself if that is all of them, or NULL if none. */
+static struct sql_node *plain_part(struct sql_builder *b, const struct schema *schema,
+                                   const struct expr_env *env, struct sql_node *node)
+{
+    struct schema_program p;
+
+    if (node->kind == SQL_NODE_CALL && node->count == 2 && strcmp(node->text, "and") == 0) {
+        struct sql_node *left = plain_part(b, schema, env, node->args[0]);
+        struct sql_node *right = plain_part(b, schema, env, node->args[1]);
+
+        return left == node->args[0] && right == node->args[1] ? node : both(b, left, right);
+    }
+    schema_program_open(&p, schema, env);
+    const bool is_plain =
+        expr_is_plain_condition(expr_bind_predicate(p.program, node, schema_program_resolve, &p));
+    schema_program_close(&p);
+    return is_plain ? node : NULL;
+}
+
+/* A replica takes a value that it cannot read for NULL, and its indexes of expressions skip such rows. If losses
+ * are refused, replicas therefore get only the plain part of the condition. Partitions and buckets are still
+ * pruned by all of it: the columns that exclude a row there do so whatever its other values are. */
 int where_prune(const struct read_request *request, const struct msg_read_point_reply *point,
                 struct read_terms *terms, struct tg_errmsg *msg)
 {
     struct sql_tree tree = {0};
     struct sql_builder b = {.tree = &tree, .lexer.msg = msg};
     struct sql_node *where = (struct sql_node *)request->where.root; /* not modified */
+    struct sql_node *sent = where;
+    const struct expr_env env = {.zone = &terms->zone, .now_us = request->now_us};
     struct sql_node *live =
         request->for_backup || request->include_expired ? NULL : where_unexpired(&b, point);
 
-    if (live != NULL)
-        where = where != NULL ? sql_node_call(&b, "and", live, where) : live;
-    int err = b.lexer.err != 0 ? b.lexer.err : apply_condition(where, request, point, terms, msg);
+    if (request->refuses_losses && where != NULL)
+        sent = plain_part(&b, &point->schema, &env, where);
+    terms->needs_filter = sent != where;
+    /* Whether a delete is returned depends on the columns of the whole condition. */
+    if (terms->needs_filter && request->include_deleted)
+        sent = NULL;
+    where = both(&b, live, where);
+    sent = both(&b, live, sent);
+    int err =
+        b.lexer.err != 0 ? b.lexer.err : apply_condition(where, sent, request, point, terms, msg);
     sql_tree_close(&tree);
     return err;
 }

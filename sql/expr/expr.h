@@ -99,6 +99,8 @@ void expr_program_refuse_ambiguous_comparisons(struct expr_program *p);
 /* `tree` has the element types of a nested type, and is borrowed. Without it, subscripts are refused. */
 struct expr *expr_input(struct expr_program *p, struct column_type type,
                         const struct type_node *tree);
+/* Gives an input the name of its column, for errors. Borrows the name, and returns `e`, which may be NULL. */
+struct expr *expr_name_input(struct expr *e, const char *name);
 /* The tree is not needed afterwards. */
 struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr_resolver *resolve,
                        void *ctx);
@@ -222,5 +224,17 @@ struct expr_loss expr_find_loss(struct expr *e, uint32_t row);
 struct slice expr_loss_input(struct expr_loss loss, char scratch[TYPE_TEXT_MAX]);
 /* Describes an EXPR_LOSS_VALUE, such as "'x' is not a valid INT". */
 void expr_loss_print(struct expr_loss loss, struct buf *out);
+
+/* Makes a program one of a query of a precommitted transaction. Such a query is a check, which passes if it
+ * returns no row, so it must not take a value that it cannot read for NULL. Call this before binding, and
+ * expr_check_loss for each row of each result. The program also refuses a date that needs a guess, a JSON
+ * value that is no number beside a number, and a condition with a constant that has lost its value. */
+void expr_program_refuse_losses(struct expr_program *p);
+/* Fails such a program with TG_INVALID, naming the value, if the row has an EXPR_LOSS_VALUE. Does nothing in
+ * other programs. Needs an expr_eval of `e` for this batch. Returns whether the program has no error. */
+bool expr_check_loss(struct expr *e, uint32_t row);
+/* Whether a condition only compares columns and valid constants, without parsing or computing. It can then be
+ * evaluated by a program that ignores losses, and on rows that another condition excludes. False for NULL. */
+bool expr_is_plain_condition(const struct expr *e);
 
 #endif

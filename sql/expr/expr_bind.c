@@ -193,15 +193,34 @@ static void make_comparable(struct expr_program *p, struct expr **args, uint32_t
     }
 }
 
-/* Rounds a DOUBLE constant to the precision of a FLOAT, unless it is outside that type's range. */
+/* Rounds a number to the precision of a FLOAT, unless it is outside that type's range. */
+static double nearest_float(double value)
+{
+    const float rounded = (float)value;
+
+    return rounded == 0 || !isfinite(rounded) ? value : (double)rounded;
+}
+
+static uint8_t round_member(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->f = nearest_float(v[0].f);
+    return EXPR_VALUE;
+}
+
+/* Applies nearest_float to a DOUBLE constant or set. */
 static struct expr *round_to_float(struct expr_program *p, struct expr *e)
 {
+    static const struct expr_function ROUND_MEMBERS = {"FLOAT", .row = round_member};
+
+    if (e->type.kind == TYPE_DOUBLE && e->set_rows > 0)
+        return expr_call(p, &ROUND_MEMBERS, e->type, &e, 1);
     if (!e->is_constant || e->type.kind != TYPE_DOUBLE || vector_is_null(e->column, 0))
         return e;
-    const float rounded = (float)expr_constant(e).f;
-    if (rounded == 0 || !isfinite(rounded))
+    const double value = expr_constant(e).f, rounded = nearest_float(value);
+    if (rounded == value || isnan(value))
         return e;
-    return expr_literal(p, e->type, &(struct expr_value){.f = (double)rounded});
+    return expr_literal(p, e->type, &(struct expr_value){.f = rounded});
 }
 
 /* Converts the operands of an operator that compares the first with each of the others. A FLOAT
@@ -576,7 +595,8 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
                               expr_resolver *resolve, void *ctx)
 {
     const uint32_t count = node->count;
-    const struct expr_function *f = find_function(node->text, count);
+    const bool has_set = count == 2 && node->args[1]->set != NULL;
+    const struct expr_function *f = has_set ? &EXPR_IN_SET : find_function(node->text, count);
 
     if (f == NULL &&
         (strcasestr(node->text, "bitmap") != NULL || strncasecmp(node->text, "hll_", 4) == 0))
@@ -659,7 +679,7 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
                          : expr_fail(p, CAUSE_UNKNOWN_COLUMN, "unknown column '%.64s'", node->text);
     case SQL_NODE_CAST:
         p->err = type_validate(node->type, &p->msg);
-        e = expr_bind(p, node->args[0], resolve, ctx);
+        e = node->set != NULL ? expr_set(p, node->set) : expr_bind(p, node->args[0], resolve, ctx);
         return expr_add_zones(expr_declare(expr_cast(p, e, node->type), node->declared),
                               expr_zones(e) | node->zones);
     case SQL_NODE_CALL:
@@ -691,5 +711,9 @@ struct expr *expr_bind_predicate(struct expr_program *p, const struct sql_node *
     if (node->kind == SQL_NODE_STRING && node->literal != SQL_LITERAL_BITS)
         return expr_fail(p, TG_INVALID,
                          "expected a condition, found a string; remove the quotes around it");
-    return expr_cast(p, expr_bind(p, node, resolve, ctx), EXPR_TYPE(BOOLEAN));
+    struct expr *e = expr_cast(p, expr_bind(p, node, resolve, ctx), EXPR_TYPE(BOOLEAN));
+
+    /* A constant NULL can prune every row, so that none would be left to show its loss. */
+    expr_check_constants(p, e);
+    return p->err == 0 ? e : NULL;
 }

@@ -29,20 +29,38 @@ const struct schema_column *expr_source(const struct expr *e)
     return e != NULL ? e->source : NULL;
 }
 
+static struct slice without_padding(struct slice text)
+{
+    while (text.len > 0 && text.data[text.len - 1] == ' ')
+        text.len--;
+    return text;
+}
+
+static uint8_t trim_member(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->s = without_padding(v[0].s);
+    return EXPR_VALUE;
+}
+
 void expr_adapt_constants(struct expr_program *p, struct expr **args, uint32_t count)
 {
+    static const struct expr_function TRIM_MEMBERS = {"CHAR", .row = trim_member};
+
     for (uint32_t i = 0; i < count && p->err == 0; i++) {
         const struct expr *other = args[i == 0 && count == 2];
 
-        if (other->source == other->declared || other->is_timestamp || !args[i]->is_constant ||
-            vector_is_null(args[i]->column, 0))
+        if (other->source == other->declared || other->is_timestamp)
+            continue;
+        if (args[i]->set_rows > 0 && other->family == CLASS_TEXT)
+            args[i] = expr_call(p, &TRIM_MEMBERS, EXPR_TYPE(STRING), &args[i], 1);
+        if (args[i] == NULL || !args[i]->is_constant || vector_is_null(args[i]->column, 0))
             continue;
         struct expr_value value = expr_constant(args[i]);
         if (other->family == CLASS_TEXT && args[i]->type.kind != TYPE_VARBINARY) {
             const size_t len = value.s.len;
 
-            while (value.s.len > 0 && value.s.data[value.s.len - 1] == ' ')
-                value.s.len--;
+            value.s = without_padding(value.s);
             if (value.s.len < len)
                 args[i] = expr_literal(p, EXPR_TYPE(STRING), &value);
         } else if (args[i]->type.kind <= TYPE_BIGINT && value.i > 0 && value.i < 100 &&

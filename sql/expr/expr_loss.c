@@ -7,6 +7,7 @@
  * function used for the row. Nodes are shared; each is visited once per search. */
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/types/type_binary.h"
 #include "sql/expr/expr_node.h"
 
@@ -178,6 +179,11 @@ void expr_loss_print(struct expr_loss loss, struct buf *out)
     const struct expr *e = loss.origin;
     const char *names = e->function->names;
 
+    if (e->function->expects != NULL) {
+        print_value(e->args[0], loss.row, out);
+        buf_printf(out, " is not %s", e->function->expects);
+        return;
+    }
     if (names == NULL) {
         print_value(e->args[0], loss.row, out);
         buf_append_str(out, " is not a valid ");
@@ -189,4 +195,91 @@ void expr_loss_print(struct expr_loss loss, struct buf *out)
         buf_append_str(out, i > 0 ? ", " : "");
         print_value(e->args[i], loss.row, out);
     }
+}
+
+/* ---- Refusing losses ---- */
+
+void expr_program_refuse_losses(struct expr_program *p)
+{
+    p->refuses_losses = true;
+    p->is_strict = true;
+}
+
+/* Returns the name of the column from which `e` is computed, or NULL unless there is plainly one. */
+static const char *column_of(const struct expr *e)
+{
+    const struct expr *variable = NULL;
+
+    for (uint32_t i = 0; i < e->count; i++) {
+        if (e->args[i]->is_constant)
+            continue;
+        if (variable != NULL)
+            return NULL;
+        variable = e->args[i];
+    }
+    return variable != NULL ? column_of(variable) : e->name;
+}
+
+void expr_fail_on_loss(struct expr *e, uint32_t row, const char *advice)
+{
+    const struct expr_loss loss = expr_find_loss(e, row);
+    struct buf reason = BUF_INIT;
+
+    if (loss.kind != EXPR_LOSS_VALUE)
+        return;
+    const char *column = column_of(loss.origin);
+    if (column != NULL)
+        buf_printf(&reason, " on column '%.64s'", column);
+    buf_append_str(&reason, ": ");
+    expr_loss_print(loss, &reason);
+    if (buf_cstr(&reason) == NULL)
+        expr_no_memory(e->program);
+    else
+        expr_fail(e->program, TG_INVALID, "could not evaluate an expression%s; %s",
+                  buf_cstr(&reason), advice);
+    buf_close(&reason);
+}
+
+bool expr_check_loss(struct expr *e, uint32_t row)
+{
+    if (e->has_losses && e->program->refuses_losses && e->program->err == 0)
+        expr_fail_on_loss(e, row,
+                          "a query of a precommitted transaction does not take this for NULL, so "
+                          "correct the value, or exclude it with AND or CASE");
+    return e->program->err == 0;
+}
+
+void expr_check_constants(struct expr_program *p, struct expr *root)
+{
+    if (!p->refuses_losses || p->err != 0)
+        return;
+    if (root->is_constant)
+        expr_check_loss(root, 0);
+    for (const struct expr *e = p->newest; e != NULL; e = e->older)
+        for (uint32_t i = 0; !e->is_constant && i < e->count; i++)
+            if (e->args[i]->is_constant)
+                expr_check_loss(e->args[i], 0);
+}
+
+static bool is_plain_function(const struct expr *e)
+{
+    const char *names = e->function->names;
+
+    if (names ==
+        NULL) /* a cast; numbers are compared as DOUBLE if one of them is a FLOAT or DOUBLE */
+        return e->type.kind == TYPE_DOUBLE && e->args[0]->family <= CLASS_REAL;
+    return !e->function->takes_set && ascii_list_has("= != < <= > >= <=> in like isnull not and or",
+                                                     ' ', slice_of(names, strcspn(names, " ")));
+}
+
+bool expr_is_plain_condition(const struct expr *e)
+{
+    if (e == NULL || e->program->err != 0)
+        return false;
+    if (e->is_constant)
+        return !e->has_losses && (state_of(e, 0) & EXPR_FAULTS) == 0;
+    for (uint32_t i = 0; i < e->count; i++)
+        if (!expr_is_plain_condition(e->args[i]))
+            return false;
+    return e->function == NULL || is_plain_function(e);
 }

@@ -157,9 +157,20 @@ static bool reserve(struct expr_program *p, struct vector *vector, uint32_t rows
     return p->err == 0;
 }
 
+/* A set is no batch, so only the memory account limits it. */
+static bool reserve_result(struct expr *e, uint32_t rows, size_t bytes)
+{
+    if (e->set_rows == 0)
+        return reserve(e->program, &e->result, rows, bytes);
+    if (vector_reserve(&e->result, rows, bytes) != 0 ||
+        (rows > 0 && vector_use_nulls(&e->result) != 0))
+        expr_no_memory(e->program);
+    return e->program->err == 0;
+}
+
 bool expr_reserve_text(struct expr *e, size_t bytes)
 {
-    return reserve(e->program, &e->result, 0, bytes);
+    return reserve_result(e, 0, bytes);
 }
 
 uint8_t *expr_marks(struct expr *e)
@@ -177,7 +188,7 @@ uint8_t *expr_marks(struct expr *e)
 static bool reset(struct expr *e, uint32_t rows)
 {
     vector_clear(&e->result);
-    if (!reserve(e->program, &e->result, rows, 0))
+    if (!reserve_result(e, rows, 0))
         return false;
     memset(e->result.nulls, 0, rows);
     e->result.has_nulls = e->has_marks = e->has_losses = false;
@@ -212,13 +223,14 @@ static void compute(struct expr *e, uint32_t rows)
 static void evaluate(struct expr *e)
 {
     struct expr_program *p = e->program;
+    const bool is_complete_set = e->set_rows > 0 && e->column->rows == e->set_rows;
 
-    if (e->is_constant || e->batch == p->batch)
+    if (e->is_constant || e->batch == p->batch || is_complete_set)
         return;
     TG_CHECK(e->function != NULL); /* inputs are fed for every batch */
     for (uint32_t i = 0; i < e->count; i++)
         evaluate(e->args[i]);
-    compute(e, p->rows);
+    compute(e, e->set_rows > 0 ? e->set_rows : p->rows);
     e->batch = p->batch;
 }
 
@@ -323,6 +335,13 @@ struct expr *expr_input(struct expr_program *p, struct column_type type,
     return e;
 }
 
+struct expr *expr_name_input(struct expr *e, const char *name)
+{
+    if (e != NULL)
+        e->name = name;
+    return e;
+}
+
 struct column_type expr_type(const struct expr *e)
 {
     return e->type;
@@ -406,6 +425,8 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
         e->is_timestamp |=
             args[i]->is_timestamp && type.kind == TYPE_DATETIME && function->wide != WIDE_FAULT;
         e->has_binary |= args[i]->type.kind == TYPE_VARBINARY;
+        if (args[i]->set_rows > 0 && !function->takes_set)
+            e->set_rows = args[i]->set_rows;
         if (e->depth <= args[i]->depth)
             e->depth = args[i]->depth + 1;
     }

@@ -99,6 +99,8 @@ struct expr_function {
     enum expr_wide wide;
     bool divides_again; /* expr_store_wide does not use the rounded quotients below it */
     bool is_random;
+    bool takes_set;      /* as its second argument; its own result is no set */
+    const char *expects; /* what its argument must be, such as "a number", for expr_loss_print */
     bool decodes;   /* its text result may be binary instead, if that is what it is converted to */
     bool uses_time; /* the clock, the program's zone or the tz database */
     bool is_clock;  /* its result is the current local time */
@@ -113,6 +115,7 @@ struct expr_function {
 
 extern const struct expr_function EXPR_LOGIC[], EXPR_NUMERIC[], EXPR_STRING[], EXPR_PATTERN[],
     EXPR_TIME[], EXPR_JSON[], EXPR_NESTED[];
+extern const struct expr_function EXPR_IN_SET; /* see expr_set.c */
 
 struct expr {
     struct expr_program *program;
@@ -137,6 +140,9 @@ struct expr {
     bool has_instant;    /* a DATETIME that may stem from an instant, in the program's zone */
     bool is_timestamp;   /* a TIMESTAMP column, or a choice that includes one */
     bool trims_fraction; /* as text, it has no fraction of only zeros */
+    const char *name;    /* see expr_name_input; may be NULL */
+    /* If not 0, the node is a set or a conversion of one: `column` has this many rows in every batch. */
+    uint32_t set_rows;
     uint32_t depth;
     uint64_t batch;              /* for which `column` is valid */
     const struct vector *column; /* `result`, or an input */
@@ -162,7 +168,7 @@ struct expr_program {
     uint64_t nested_cost; /* with refuses_text_folding: element types that binding has visited */
     bool refuses_text_folding; /* binding then takes time in proportion to the expression */
     struct expr *newest;       /* owns all nodes, through `older` */
-    bool tracks_losses, is_strict, allows_empty, refuses_ambiguous_comparisons;
+    bool tracks_losses, refuses_losses, is_strict, allows_empty, refuses_ambiguous_comparisons;
     uint64_t searches;
     uint32_t nodes;
     uint64_t batch;
@@ -236,6 +242,12 @@ struct expr *expr_uuid_operand(struct expr_program *p, struct expr *e);
 /* Checks the zones of a call, and returns those of its result. */
 uint8_t expr_call_zones(struct expr_program *p, const struct expr_function *f, const char *name,
                         struct expr *const *args, uint32_t count);
+/* Stands for the values of sql_node.set, which are borrowed. */
+struct expr *expr_set(struct expr_program *p, const struct vector *values);
+/* Fails the program, naming the value, if the row has an EXPR_LOSS_VALUE. `advice` ends the message. */
+void expr_fail_on_loss(struct expr *e, uint32_t row, const char *advice);
+/* Calls expr_check_loss for the constants in the program's expressions, and for `root` if it is one. */
+void expr_check_constants(struct expr_program *p, struct expr *root);
 /* Casts text for the signature letter 'h'. */
 struct expr *expr_cast_clock(struct expr_program *p, struct expr *text);
 /* The microseconds since midnight of such an argument. Those of a TIME may be negative or exceed a day. */

@@ -149,8 +149,12 @@ static uint8_t number_key(struct expr *e, const struct expr_value *v, struct exp
             TYPE_PARSED)
         text = isinf(real.f64) ? slice_str(real.f64 < 0 ? "-1e999" : "1e999")
                                : slice_of(printed, type_print(EXPR_TYPE(DOUBLE), &real, printed));
-    return json_key_append_number(text, &e->program->text) ? expr_return_text(e, out)
-                                                           : return_key(e, v[0].s, out);
+    if (json_key_append_number(text, &e->program->text))
+        return expr_return_text(e, out);
+    /* Any other value is ordered by its kind, whatever number it may mean. JSON's null means none. */
+    if (e->program->refuses_losses && v[1].state == EXPR_VALUE)
+        return EXPR_MALFORMED;
+    return return_key(e, v[0].s, out);
 }
 
 /* v[1] if v[0] is the key of a string, and otherwise v[2]. */
@@ -162,9 +166,10 @@ static uint8_t if_string(struct expr *e, const struct expr_value *v, struct expr
 }
 
 static const struct expr_function KEY = {"JSON", .row = key};
-static const struct expr_function EXACT_KEY = {"JSON", .row = number_key, .sees_nulls = true};
+static const struct expr_function EXACT_KEY = {"JSON", .row = number_key, .sees_nulls = true,
+                                               .expects = "a number"};
 static const struct expr_function REAL_KEY = {"JSON", .row = number_key, .sees_nulls = true,
-                                              .variant = TYPE_DOUBLE};
+                                              .variant = TYPE_DOUBLE, .expects = "a number"};
 static const struct expr_function IF_STRING = {"JSON", .row = if_string, .sees_nulls = true};
 
 static struct expr *as_text(struct expr_program *p, struct expr *value)
@@ -208,7 +213,8 @@ struct expr *expr_compare_json(struct expr_program *p, const struct expr_functio
             numbers = args[i]->family == CLASS_REAL ? &REAL_KEY : &EXACT_KEY;
         }
     }
-    const bool is_mixed = documents > 1 || numbers != NULL || (at > 0 && count > 2);
+    const bool is_list = count > 2 || f->takes_set;
+    const bool is_mixed = documents > 1 || numbers != NULL || (at > 0 && is_list);
     if (texts > 0 && is_mixed && p->refuses_ambiguous_comparisons)
         return expr_fail(p, TG_UNSUPPORTED,
                          "a list that is compared with JSON cannot mix text with other types; "

@@ -128,6 +128,8 @@ static int classify(struct sql_builder *b, struct sql_node **value)
                         : sql_node_string(b, slice_of(token->text, token->len));
         if (*value != NULL)
             (*value)->literal = token->literal;
+        if (b->double_quoted == NULL && token->at[0] == '"')
+            b->double_quoted = token->at;
         token->has_nul = false;
         return number ? TOKEN_NUMBER : TOKEN_STRING;
     }
@@ -452,8 +454,18 @@ const struct sql_node *sql_parse_next(struct sql_builder *b)
     return parse(b, false);
 }
 
-int sql_parse_expression(const char *text, size_t *used, struct sql_tree *tree,
-                         struct tg_errmsg *msg)
+void sql_refuse_double_quotes(struct sql_builder *b)
+{
+    if (b->double_quoted == NULL || b->lexer.err != 0)
+        return;
+    b->lexer.token.at = b->double_quoted;
+    sql_lexer_fail_at(&b->lexer, TG_INVALID,
+                      "double quotes are ambiguous in a query of a precommitted transaction; write "
+                      "a column in backticks (`name`) and a string in single quotes ('text')");
+}
+
+static int parse_text(const char *text, size_t *used, bool refuses_double_quotes,
+                      struct sql_tree *tree, struct tg_errmsg *msg)
 {
     struct sql_builder b = {.tree = tree};
     size_t len = strlen(text);
@@ -466,6 +478,8 @@ int sql_parse_expression(const char *text, size_t *used, struct sql_tree *tree,
     if (err == 0) {
         b.lexer.quoted_max = STRING_BYTES_MAX;
         parse(&b, used != NULL);
+        if (refuses_double_quotes)
+            sql_refuse_double_quotes(&b);
         err = b.lexer.err;
     }
     if (used != NULL)
@@ -474,4 +488,15 @@ int sql_parse_expression(const char *text, size_t *used, struct sql_tree *tree,
     if (err != 0)
         sql_tree_close(tree);
     return err;
+}
+
+int sql_parse_expression(const char *text, size_t *used, struct sql_tree *tree,
+                         struct tg_errmsg *msg)
+{
+    return parse_text(text, used, false, tree, msg);
+}
+
+int sql_parse_precommit_condition(const char *text, struct sql_tree *tree, struct tg_errmsg *msg)
+{
+    return parse_text(text, NULL, true, tree, msg);
 }

@@ -11,6 +11,11 @@ enum { SQL_EXPRESSION_BYTES_MAX = 1024 * 1024 };
  * offset. Returns 0, TG_SYNTAX, TG_INVALID, TG_UNSUPPORTED or TG_NOMEM; then *tree is empty. */
 int sql_parse_expression(const char *text, size_t *used, struct sql_tree *tree,
                          struct tg_errmsg *msg);
+/* The same for the whole text, followed by sql_refuse_double_quotes. */
+int sql_parse_precommit_condition(const char *text, struct sql_tree *tree, struct tg_errmsg *msg);
+/* Fails the lexer if an expression so far has a string in double quotes. This is for queries of precommitted
+ * transactions: standard SQL quotes names that way, and a check of "v" IS NULL would pass every row. */
+void sql_refuse_double_quotes(struct sql_builder *b);
 
 #define SQL_ENGINE_HINT "read the tables with DuckDB or Spark instead (see docs/guide/sql.md)"
 

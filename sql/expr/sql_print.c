@@ -5,6 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/check.h"
 #include "common/types/type_binary.h"
 #include "sql/expr/sql_parse.h"
 
@@ -125,6 +126,7 @@ static void print_node(const struct printer *p, const struct sql_node *node, boo
     if (node->kind == SQL_NODE_CALL) {
         print_call(p, node, is_operand);
     } else if (node->kind == SQL_NODE_CAST) {
+        TG_CHECK(node->set == NULL);
         buf_append_str(p->out, "cast(");
         print_node(p, node->args[0], false);
         buf_append_str(p->out, " as ");

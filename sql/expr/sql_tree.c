@@ -34,6 +34,14 @@ bool sql_node_equal(const struct sql_node *a, const struct sql_node *b)
     return true;
 }
 
+bool sql_node_has_set(const struct sql_node *node)
+{
+    for (uint32_t i = 0; node != NULL && i < node->count; i++)
+        if (sql_node_has_set(node->args[i]))
+            return true;
+    return node != NULL && node->set != NULL;
+}
+
 static struct sql_node *new_node(struct sql_builder *b, enum sql_node_kind kind, struct slice text)
 {
     struct sql_node *node = b->lexer.err == 0 ? memory_calloc(sizeof *node + text.len + 1) : NULL;

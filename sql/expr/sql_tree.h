@@ -8,6 +8,8 @@
 
 enum { SQL_DEPTH_MAX = 200, SQL_NODES_MAX = 8192 };
 
+struct vector;
+
 enum sql_node_kind {
     SQL_NODE_NULL,
     SQL_NODE_NUMBER,
@@ -25,6 +27,9 @@ struct sql_node {
     const struct sql_node *qualifier; /* SQL_NODE_COLUMN: the name before a dot, or NULL */
     /* SQL_NODE_CAST: the ENUM or SET column from which a subquery took the value, or NULL. */
     const struct schema_column *declared;
+    /* SQL_NODE_CAST, as the second of two arguments of "in": all values of a subquery, which replace the
+     * node's argument, or NULL. Borrowed, and not empty. A tree with a set cannot be printed. */
+    const struct vector *set;
     uint8_t zones; /* of the value of a subquery or a user variable; see expr_zones */
     uint32_t count;
     struct sql_node **args; /* a node may be an argument of several others */
@@ -43,6 +48,8 @@ struct sql_tree {
 void sql_tree_close(struct sql_tree *tree);
 /* Whether two expressions are written alike, apart from qualifiers and the case of names. */
 bool sql_node_equal(const struct sql_node *a, const struct sql_node *b);
+/* Whether the node or one below it has a set. Accepts NULL. */
+bool sql_node_has_set(const struct sql_node *node);
 
 /* For the grammar's actions, and for code that combines expressions. The latter needs only `tree`
  * and lexer.msg, and may use nodes of trees that outlive this one. Errors are sticky in the lexer: after
@@ -56,7 +63,8 @@ struct sql_builder {
     struct sql_node *(*variable)(struct sql_builder *b, const char *name);
     /* Optional. Parses a query within an expression, up to its ')', and returns the node that stands for it. */
     struct sql_node *(*subquery)(struct sql_builder *b);
-    bool pipes_concatenate; /* sql_mode has PIPES_AS_CONCAT */
+    bool pipes_concatenate;    /* sql_mode has PIPES_AS_CONCAT */
+    const char *double_quoted; /* where the first string in double quotes starts, or NULL */
 };
 struct sql_node *sql_node_new(struct sql_builder *b, enum sql_node_kind kind, const char *text);
 struct sql_node *sql_node_string(struct sql_builder *b, struct slice text);

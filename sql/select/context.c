@@ -110,6 +110,8 @@ struct expr_program *sql_program_open(struct sql_context *ctx)
     struct expr_program *program = expr_program_open(&ctx->env);
 
     expr_program_refuse_ambiguous_comparisons(program);
+    if (ctx->reads_precommit)
+        expr_program_refuse_losses(program);
     expr_program_note_second_pass(program);
     expr_program_watch(program, ctx->stop);
     expr_program_share_pattern_cost(program, &ctx->pattern_cost);

@@ -66,7 +66,7 @@ static inline void add_term(struct parser *p, struct sql_terms *terms, struct sq
 /* The parser must not move. */
 void parser_open(struct parser *p, struct sql_context *ctx, struct slice text,
                  struct sql_statement *statement);
-/* Passes the lexer's error to the context. */
+/* Sets ctx->reads_precommit, and passes the lexer's error to the context. */
 bool parser_close(struct parser *p);
 
 /* NULL after an error. */

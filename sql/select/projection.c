@@ -98,7 +98,10 @@ static const struct vector *evaluate(struct sql_context *ctx, struct projection 
         states |= result->nulls[i];
     if (states & EXPR_FAULTS)
         sql_fail(ctx, TG_INVALID, "%s", expr_fault_text(states));
-    return ctx->err == 0 ? result : NULL;
+    for (uint32_t row = 0; ctx->reads_precommit && expr_has_losses(e) && row < rows; row++)
+        if (!expr_check_loss(e, row))
+            break;
+    return sql_check_program(ctx, p->program) ? result : NULL;
 }
 
 static void check_losses(struct sql_context *ctx, struct expr *e, uint32_t rows)

@@ -23,7 +23,7 @@ bool projection_add_condition(struct sql_context *ctx, struct projection *p, str
 bool projection_add_output(struct sql_context *ctx, struct projection *p, struct expr *e);
 struct expr *projection_output(const struct projection *p, uint32_t index);
 /* Replaces p->out with the results for 1..SQL_BATCH_ROWS rows, starting at `begin`. A fault in a
- * remaining row is TG_INVALID. */
+ * remaining row is TG_INVALID, as is a lost value if ctx->reads_precommit. */
 bool projection_run(struct sql_context *ctx, struct projection *p, const struct vector *columns,
                     uint32_t begin, uint32_t count);
 

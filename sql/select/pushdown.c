@@ -18,7 +18,7 @@ bool pushdown_is_constant(const struct sql_node *node)
     for (uint32_t i = 0; i < node->count; i++)
         if (!pushdown_is_constant(node->args[i]))
             return false;
-    return node->kind != SQL_NODE_COLUMN &&
+    return node->kind != SQL_NODE_COLUMN && node->set == NULL &&
            (node->kind != SQL_NODE_CALL || !expr_function_is_random(node->text, node->count));
 }
 
@@ -78,6 +78,39 @@ static struct sql_node *translate(const struct pushdown *p, const struct sql_nod
     return copy;
 }
 
+struct binding {
+    struct expr_program *program;
+    const struct sql_source_table *table;
+};
+
+static struct expr *resolve(void *data, const char *name)
+{
+    const struct binding *b = data;
+
+    for (uint32_t i = 0; i < b->table->column_count; i++) {
+        const struct sql_source_column *column = &b->table->columns[i];
+
+        if (strcasecmp(column->name, name) == 0)
+            return expr_declare(expr_input(b->program, column->type, column->tree),
+                                column->declared);
+    }
+    return NULL;
+}
+
+/* In a query of a precommitted transaction, even a comparison fails if it parses a column. It must not run
+ * without the parts that guard it. */
+static bool may_refuse_loss(const struct pushdown *p, const struct sql_node *condition)
+{
+    if (!p->ctx->reads_precommit)
+        return false;
+    struct binding b = {sql_program_open(p->ctx), p->from};
+    const bool is_plain =
+        expr_is_plain_condition(expr_bind_predicate(b.program, condition, resolve, &b));
+
+    expr_program_close(b.program);
+    return !is_plain;
+}
+
 static bool fits(const struct sql_node *a, const struct sql_node *b)
 {
     /* Half of the limits, because a read adds conditions of its own. */
@@ -93,7 +126,7 @@ const struct sql_node *pushdown_add(const struct pushdown *p, const struct sql_n
         return pushdown_add(p, pushdown_add(p, where, condition->args[0]), condition->args[1]);
     /* A string is a valid operand of AND, but not a valid condition. */
     if (condition->kind == SQL_NODE_STRING || !can_push(p, condition) ||
-        (where != NULL && !fits(where, condition)))
+        (where != NULL && !fits(where, condition)) || may_refuse_loss(p, condition))
         return where;
     struct sql_node *part = translate(p, condition);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Passes parts of a condition to the source of a subquery or join, so that it reads fewer rows. The whole
+/* Passes parts of a condition to a table, or to the source of a subquery or join, so that it reads fewer rows. The whole
  * condition is still applied where it is written, so any part may be left out. Private to this module. */
 #ifndef TG_SQL_SELECT_PUSHDOWN_H
 #define TG_SQL_SELECT_PUSHDOWN_H
@@ -24,7 +24,7 @@ const struct sql_node *pushdown_add(const struct pushdown *p, const struct sql_n
                                     const struct sql_node *condition);
 /* Whether the node is this operator with two operands. */
 bool pushdown_is_call(const struct sql_node *node, const char *name);
-/* Whether the node has the same value for all rows. */
+/* Whether the node has the same value for all rows, and has no set. */
 bool pushdown_is_constant(const struct sql_node *node);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/knob.h"
+#include "sql/select/pushdown.h"
 #include "sql/select/select_plan.h"
 
 struct run {
@@ -123,9 +124,17 @@ static void read_table(struct run *r, const struct sql_source_table *table)
     const struct projection *first = plan->is_grouped ? &plan->arguments : &plan->result;
     const bool needs_all = plan->is_grouped || plan->sorter.key_count > 0 || r->select->distinct ||
                            r->select->having != NULL;
-    const bool filters_here = table->is_derived && r->select->where != NULL;
-    const uint64_t limit = needs_all || filters_here ? SQL_NO_LIMIT : plan->sorter.limit;
-    const struct sql_scan scan = {.select = r->select,
+    const uint64_t limit = needs_all || plan->filters ? SQL_NO_LIMIT : plan->sorter.limit;
+    struct sql_select select = *r->select;
+    struct sql_tree tree = {0};
+    struct sql_builder builder = {.tree = &tree};
+    const struct pushdown pushdown = {.ctx = r->ctx,
+                                      .builder = &builder,
+                                      .select = r->select,
+                                      .from = table,
+                                      .to = table,
+                                      .count = table->column_count};
+    const struct sql_scan scan = {.select = &select,
                                   .column_count = first->in.column_count,
                                   .columns = (const void *)first->sources.data,
                                   .limit = plan->matches_nothing ? 0 : limit,
@@ -134,10 +143,14 @@ static void read_table(struct run *r, const struct sql_source_table *table)
                                   .rows = add_rows,
                                   .data = r};
 
+    /* A stored table sends its condition to the replicas, which cannot take a set. */
+    if (plan->filters && table->scan != NULL && !table->is_derived)
+        select.where = pushdown_add(&pushdown, NULL, select.where);
     if (table->scan != NULL)
         table->scan(table->data, &scan);
     else
         add_rows(r, table->vectors, table->rows);
+    sql_tree_close(&tree);
 }
 
 static void finish_groups(struct run *r)

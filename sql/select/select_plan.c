@@ -135,6 +135,7 @@ static struct expr *find_input(const struct scope *s, struct select_item item)
                                       grouped ? b->plan->groups.keys.columns[at].type
                                               : b->table->columns[at].type,
                                       tree_of(b, item));
+    expr_name_input(e, item.column >= 0 ? b->table->columns[item.column].name : NULL);
     expr_add_zones(e, grouped ? expr_zones(projection_output(&b->plan->arguments, (uint32_t)at))
                               : b->table->columns[at].zones);
     return expr_declare(e, grouped
@@ -406,7 +407,10 @@ static void bind_where(struct binder *b)
     struct projection *p = b->plan->is_grouped ? &b->plan->arguments : &b->plan->result;
     struct projection unused = {0};
 
-    if (b->table->scan != NULL && !b->table->is_derived) {
+    b->plan->filters =
+        b->select->where != NULL &&
+        (b->table->scan == NULL || b->table->is_derived || sql_node_has_set(b->select->where));
+    if (!b->plan->filters) {
         p = &unused;
         open_projection(b, p);
     }

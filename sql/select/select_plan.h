@@ -19,6 +19,7 @@ struct select_plan {
     } * items;
 
     bool matches_nothing; /* WHERE is false whatever the rows are */
+    bool filters;         /* it applies WHERE itself, because the table cannot apply all of it */
     bool is_grouped;
     struct projection arguments; /* the group keys, then the arguments of each aggregate */
     struct row_set groups;

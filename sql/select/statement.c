@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/base/check.h"
 #include "common/base/time_text.h"
 #include "common/base/utf8.h"
 #include "sql/expr/civil_time.h"
@@ -410,8 +411,21 @@ void parser_open(struct parser *p, struct sql_context *ctx, struct slice text,
     p->lexer->checks_names = true;
 }
 
+static bool reads_precommit(const struct parser *p)
+{
+    const struct sql_statement *s = p->statement;
+    bool reads = sql_session_reads_precommit(p->ctx->session);
+
+    for (uint32_t i = 0; i < s->table_count; i++)
+        reads |= s->tables[i].label != NULL;
+    return reads && s->kind == SQL_SELECT;
+}
+
 bool parser_close(struct parser *p)
 {
+    p->ctx->reads_precommit = reads_precommit(p);
+    if (p->ctx->reads_precommit)
+        sql_refuse_double_quotes(&p->builder);
     sql_lexer_close(p->lexer);
     memory_free(p->common);
     return p->lexer->err != 0 ? sql_fail_with(p->ctx, p->lexer->err, &p->msg) : p->ctx->err == 0;
@@ -429,8 +443,10 @@ static void close_select(struct sql_select *select)
 
 void sql_statement_close(struct sql_statement *statement)
 {
-    for (uint32_t i = 0; i < statement->subquery_count; i++)
+    for (uint32_t i = 0; i < statement->subquery_count; i++) {
         sql_tree_close(&statement->subqueries[i].values);
+        TG_CHECK(statement->subqueries[i].set == NULL); /* see subquery_forget */
+    }
     memory_free(statement->subqueries);
     while (statement->newest_select != NULL) {
         struct sql_select *select = statement->newest_select;

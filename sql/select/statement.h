@@ -118,6 +118,8 @@ struct sql_subquery {
     struct sql_node *cast, *placeholder; /* its node, and that node's argument as parsed */
     struct sql_node *in, *operand;       /* of IN */
     struct sql_tree values;
+    uint32_t listed;    /* the values of IN that are in `values`; a long one counts as several */
+    struct vector *set; /* instead, if they are too many; owned */
 };
 
 struct sql_statement {

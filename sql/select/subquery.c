@@ -1,15 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A subquery is parsed as a CAST whose text is its index in the statement. Evaluating it sets the CAST's type and
- * argument, and appends the other values of IN to that call. Constants can then prune reads like any others. */
+ * argument, and appends the other values of IN to that call. Constants can then prune reads like any others.
+ * Values that would not fit in the condition of a read become the CAST's set instead, which never leaves this node. */
 #include "sql/select/subquery.h"
 
 #include <stdlib.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "common/base/ascii.h"
+#include "common/base/check.h"
 #include "common/catalog/declared_type.h"
 #include "sql/expr/sql_parse.h"
 #include "sql/select/pushdown.h"
+#include "sql/select/row_set.h"
+
+/* The lists of all INs of a statement must fit in one expression, and in the condition of a read. Text counts
+ * as at least one value for every LISTED_VALUE_BYTES. */
+enum { LISTED_VALUES_MAX = 2000, LISTED_VALUE_BYTES = 128 };
 
 struct evaluation {
     struct sql_context *ctx;
@@ -27,7 +35,9 @@ struct result {
     struct column_type type;
     const struct schema_column *declared; /* as in struct sql_node */
     uint8_t zones;                        /* likewise */
+    const struct schema_column *time;     /* the TIME column whose values it has, or NULL */
     struct sql_node *values;              /* its arguments */
+    struct row_set distinct;              /* the values of IN, before they are listed */
 };
 
 static bool compares_with_column(const struct sql_node *call)
@@ -45,7 +55,9 @@ static void on_columns(void *data, const struct sql_source_column *columns, uint
         return;
     r->type = columns[0].type;
     r->zones = columns[0].zones;
-    if (!declared_type_is_time(columns[0].declared))
+    if (declared_type_is_time(columns[0].declared))
+        r->time = columns[0].declared;
+    else
         r->declared = columns[0].declared;
     if (count > 1)
         sql_fail(r->ctx, CAUSE_SUBQUERY_COLUMNS,
@@ -62,7 +74,20 @@ static void on_columns(void *data, const struct sql_source_column *columns, uint
                  "STRING");
 }
 
-static bool on_rows(void *data, const struct vector *columns, uint32_t rows)
+static bool add_distinct(void *data, const struct vector *columns, uint32_t rows)
+{
+    struct result *r = data;
+
+    if (r->distinct.keys.column_count == 0 &&
+        !row_buffer_add_columns(r->ctx, &r->distinct.keys, columns, 1))
+        return false;
+    if (!row_set_add(r->ctx, &r->distinct, columns, rows, NULL) && r->ctx->err == TG_TOO_LARGE)
+        tg_wrap(&r->ctx->msg, TG_TOO_LARGE, "could not keep more than %u values of IN (query)",
+                r->distinct.keys.rows);
+    return r->ctx->err == 0;
+}
+
+static bool add_constants(void *data, const struct vector *columns, uint32_t rows)
 {
     struct result *r = data;
     char text[TYPE_TEXT_MAX];
@@ -119,6 +144,34 @@ static void fill_in(struct result *r, const struct sql_subquery *subquery, struc
         sql_node_add(&r->builder, in, list_value(r, r->values->args[i]));
 }
 
+static uint64_t count_listed(const struct sql_statement *statement)
+{
+    uint64_t total = 0;
+
+    for (uint32_t i = 0; i < statement->subquery_count; i++)
+        total += statement->subqueries[i].listed;
+    return total;
+}
+
+/* Turns the distinct values of IN into constants, or else into the subquery's set. */
+static void keep_distinct(const struct evaluation *e, struct result *r,
+                          struct sql_subquery *subquery)
+{
+    if (r->distinct.keys.rows == 0)
+        return;
+    struct vector *values = &r->distinct.keys.columns[0];
+
+    subquery->listed = (uint32_t)MAX(values->rows, values->bytes_len / LISTED_VALUE_BYTES);
+    if (count_listed(e->statement) <= LISTED_VALUES_MAX) {
+        add_constants(r, values, values->rows);
+        return;
+    }
+    subquery->listed = 0;
+    subquery->set = tg_must_malloc(sizeof *subquery->set);
+    *subquery->set = *values;
+    vector_init(values, values->type);
+}
+
 static void evaluate(const struct evaluation *e, struct sql_subquery *subquery,
                      const struct sql_node *parent, struct sql_node *cast)
 {
@@ -127,36 +180,41 @@ static void evaluate(const struct evaluation *e, struct sql_subquery *subquery,
                        .builder.tree = &subquery->values,
                        .is_exists = subquery->is_exists,
                        .parent = parent};
-    const uint32_t rows_max = subquery->in != NULL ? SUBQUERY_VALUES_MAX : 1;
+    const bool is_in = subquery->in != NULL;
     struct sql_select select = {.source = SQL_FROM_SUBQUERY,
                                 .table = SQL_NO_TABLE,
                                 .input_count = 1,
                                 .inputs = &subquery->select,
-                                .distinct = subquery->in != NULL,
                                 .items = {1, &(struct sql_term){0}}};
 
     if (e->reads)
-        select.order.limit = rows_max + !r.is_exists;
+        select.order.limit = is_in ? SQL_NO_LIMIT : r.is_exists ? 1 : 2;
     subquery->cast = cast;
     subquery->placeholder = cast->args[0];
     r.values = sql_node_call(&r.builder, "", NULL, NULL);
     if (sql_check(ctx, r.builder.lexer.err))
         e->run(e->data, &select,
-               &(struct sql_output){.columns = on_columns, .rows = on_rows, .data = &r});
+               &(struct sql_output){.columns = on_columns,
+                                    .rows = is_in ? add_distinct : add_constants,
+                                    .data = &r});
+    if (ctx->err == 0)
+        keep_distinct(e, &r, subquery);
+    row_set_close(&r.distinct);
     if (tg_cause(ctx->err, &ctx->msg) == CAUSE_UNKNOWN_COLUMN)
         tg_wrap(&ctx->msg, CAUSE_UNKNOWN_IN_SUBQUERY,
                 "in a subquery, which cannot use the columns of an outer query");
     if (ctx->err != 0)
         return;
-    if (r.values->count > rows_max && subquery->in == NULL)
+    if (r.values->count > 1 && !is_in)
         sql_fail(ctx, CAUSE_SUBQUERY_ROWS, "Subquery returns more than 1 row");
-    else if (r.values->count > rows_max)
-        sql_fail(ctx, TG_TOO_LARGE,
-                 "the subquery of IN returns more than %d values; " SQL_ENGINE_HINT,
-                 SUBQUERY_VALUES_MAX);
     cast->type = r.type;
     cast->declared = r.declared;
     cast->zones = r.zones;
+    if (subquery->set != NULL) {
+        cast->set = subquery->set;
+        cast->declared = r.time != NULL ? r.time : r.declared;
+        return;
+    }
     if (r.is_exists) {
         cast->type = (struct column_type){.kind = TYPE_BOOLEAN};
         cast->args[0] = sql_node_new(&r.builder, SQL_NODE_NUMBER, r.values->count > 0 ? "1" : "0");
@@ -165,7 +223,7 @@ static void evaluate(const struct evaluation *e, struct sql_subquery *subquery,
     } else {
         cast->args[0] = sql_node_new(&r.builder, SQL_NODE_NULL, "");
     }
-    if (subquery->in != NULL)
+    if (is_in)
         fill_in(&r, subquery, cast);
     sql_check(ctx, r.builder.lexer.err);
 }
@@ -222,6 +280,10 @@ void subquery_forget(const struct sql_statement *statement)
         s->cast->args[0] = s->placeholder;
         s->cast->type = (struct column_type){.kind = TYPE_BOOLEAN};
         s->cast->declared = NULL;
+        s->cast->set = NULL;
+        if (s->set != NULL)
+            vector_close(s->set);
+        free(s->set);
         if (s->in != NULL) {
             s->in->args[0] = s->operand;
             s->in->count = 2;

@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Subqueries in expressions. They cannot refer to the outer query, so each runs once, before it, and its
- * result is written into the syntax tree as constants. Private to this module. */
+ * result is written into the syntax tree: as constants, or as a set if it is large. Private to this module. */
 #ifndef TG_SQL_SELECT_SUBQUERY_H
 #define TG_SQL_SELECT_SUBQUERY_H
 
 #include "sql/select/select.h"
-
-enum { SUBQUERY_VALUES_MAX = 2000 /* of IN; the list must fit in an expression */ };
 
 /* Runs a select like sql_run_query(). */
 typedef void subquery_runner(void *data, const struct sql_select *select,

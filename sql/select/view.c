@@ -93,7 +93,9 @@ bool sql_expand_view(struct sql_context *ctx, struct sql_statement *statement, u
     }
     for (uint32_t i = known; i < statement->table_count; i++)
         statement->tables[i].read_by = name;
-    return parser_close(&p);
+    if (!parser_close(&p) && ctx->reads_precommit)
+        tg_wrap(&ctx->msg, tg_cause(ctx->err, &ctx->msg), "in view %s.%s", name->db, name->table);
+    return ctx->err == 0;
 }
 
 /* ---- Defining a view ---- */

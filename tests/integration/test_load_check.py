@@ -6,6 +6,7 @@ import json
 import os
 import signal
 import subprocess
+import uuid
 
 import pytest
 
@@ -93,6 +94,7 @@ def test_check_that_cannot_see_the_load_fails(c):
         "SELECT * FROM t FOR TIME AS OF now() WHERE v < 0": "might not see the load",
         "SELECT * FROM t WHERE v < -99; DELETE FROM t WHERE k = 1": "line 1",
         "DELETE FROM t WHERE k = 1": "not a SELECT",
+        'SELECT * FROM t WHERE "v" IS NULL': "backticks",
         "": "empty",
     }.items():
         assert reason in tool(c, "load", "d.t", "bad.csv", "--check", query, status=2), query
@@ -112,6 +114,33 @@ def test_check_reads_other_tables_as_committed(c):
     assert "it returned 1 row\nk\n3\n" in tool(c, "load", "d.t", "more.csv", *flags, status=1)
     tool(c, "load", "d.t", "good.csv", *flags)
     assert keys(c) == [1, 2]
+
+
+def test_check_fails_on_a_value_that_it_cannot_read(c, tmp_path):
+    (tmp_path / "prices.csv").write_text("id,price\n1,2.50\n2,-$7.00\n")
+    flags = "--create", "--check", "SELECT * FROM prices WHERE price < 0"
+    output = tool(c, "load", "d.prices", "prices.csv", *flags, status=1)
+    assert "column 'price': '-$7.00' is not a valid DOUBLE" in output
+    assert waiting(c) == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "column, key",
+    [("BIGINT", str), ("VARCHAR(36)", lambda n: uuid.UUID(int=n * 3**67))],
+    ids=["integer", "uuid"],
+)
+def test_check_against_a_million_keys(c, tmp_path, column, key):
+    count = 1_000_000
+    c.create_table("d.customers", f"id {column}", buckets=4)
+    c.create_table("d.orders", f"k INT, customer {column}", buckets=4)
+    c.load_ok("customers", "".join(f"{key(n)}\n" for n in range(count)))
+    c.load_ok("orders", "".join(f"{n}\t{key(n)}\n" for n in range(count)))
+    flags = "--check", "SELECT k FROM orders WHERE customer NOT IN (SELECT id FROM customers)"
+    (tmp_path / "known.csv").write_text(f"k,customer\n-1,{key(7)}\n")
+    (tmp_path / "orphan.csv").write_text(f"k,customer\n-2,{key(count)}\n")
+    assert "Check passed" in tool(c, "load", "d.orders", "known.csv", *flags)
+    assert "1 row\nk\n-2\n" in tool(c, "load", "d.orders", "orphan.csv", *flags, status=1)
 
 
 def test_check_needs_select_priv(c):

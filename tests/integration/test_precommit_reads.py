@@ -30,6 +30,10 @@ READS = [
     "_scan?order=key&where=n%3D7",
     "_scan?order=key&partitions=p2&columns=k,n",
     "_scan?order=key&limit=3",
+    # Replicas get only a part of these conditions, or none.
+    "_scan?order=key&columns=k,p&limit=4&where=k%3E1%20and%20n*2%3E9",
+    "_scan?order=key&include_deleted=true&where=k%3E3%20and%20n*2%3D14",
+    "_get?key=1&key=2&where=n*2%3E9",
     "_get?key=1&key=2",
     "_get?key=2&key=5",
     "_range?from=1&from=3&to=2&to=6",
@@ -277,6 +281,33 @@ def assert_refused(c, table, txn, status, message):
         response = get(c, table, f"{route}txn_id={txn}")
         assert (response.status, message in response.text()) == (status, True), response.text()
     assert message in query(c, f"SELECT count(*) FROM {table}", f"txn_id={txn}")["data"]
+
+
+def test_only_queries_of_a_transaction_refuse_lost_values(c):
+    table, other = create(c), create(c)
+    txn, _ = precommit(c, (table, rows([1], [9], 7), {}))
+    c.sql(f"CREATE VIEW d.{other}_lossy AS SELECT k FROM d.{other} WHERE s < 0")
+    c.sql(f'CREATE VIEW d.{other}_quoted AS SELECT k FROM d.{other} WHERE "s" IS NULL')
+    for source, error in [
+        (f"{other} WHERE s < 0", "column 's': 'v5' is not a valid DOUBLE"),
+        (f"{table} FOR VERSION AS OF 1 WHERE s < 0", "'v5'"),
+        (f"{other}_lossy", "'v5'"),
+        (f"{other}_quoted", f"in view d.{other}_quoted: line 1, column"),
+        (f"{other} WHERE p = CAST('x' AS INT)", "'x' is not a valid INT"),
+    ]:
+        statement = f"SELECT k FROM {table} WHERE k IN (SELECT k FROM {source})"
+        assert error in query(c, statement, f"txn_id={txn}")["data"]
+        assert c.sql(statement, db="d")["data"] == []
+    for where in "s%3C0", "%22s%22%20is%20null", "p%3Dcast('x'%20as%20int)":
+        assert get(c, table, f"_scan?txn_id={txn}&where={where}").status == 400
+        assert c.scan(table, f"&where={where}") == []
+
+    # A guard holds wherever its condition is evaluated, and plain parts still prune.
+    for source in table, f"(SELECT * FROM {table}) x":
+        statement = f"SELECT k FROM {source} WHERE s < 0 AND s NOT REGEXP '^v' AND k > 0"
+        assert query(c, statement, f"txn_id={txn}")["data"]["data"] == []
+    explained = get(c, table, f"_scan?txn_id={txn}&explain=true&where=p%3D1%20and%20n*2%3D14")
+    assert (explained.json()["rows"], explained.json()["tablets_read"]) == (1, 2)
 
 
 def test_transaction_must_be_precommitted(c):

@@ -321,6 +321,29 @@ def test_reads_and_loads_compare_times(c, db):
         assert response.status == 400 and "'t' is a TIME" in response.text()
 
 
+def test_a_large_subquery_of_in_compares_like_a_small_one(c, db):
+    uuid = "0A0B0C0D-0000-4000-8000-00000000000"
+    columns = "t TIME, u UUID, ch CHAR(5), e ENUM('a', 'b'), ip IPV4, s TEXT"
+    query(db, f"CREATE TABLE t (k INT PRIMARY KEY, {columns})")
+    query(
+        db,
+        f"INSERT INTO t VALUES (1, '1:00:00', '{uuid}1', 'x', 'a', '1.1.1.1', 'x  '), "
+        f"(2, '100:00:00', '{uuid}2', 'y', 'b', '2.2.2.2', '{uuid}1')",
+    )
+    query(db, "CREATE TABLE many (n INT PRIMARY KEY)")
+    c.load_ok("many", "".join(f"{n}\n" for n in range(2000)))
+    # The values of `many` are all that a statement can list, so the later IN gets a set.
+    for first in "true", "k IN (SELECT n FROM many)":
+        for column, values in [
+            *((name, f"{name} FROM t WHERE k = 1") for name in ("t", "u", "ch", "e", "ip")),
+            ("u", "s FROM t"),
+            ("ch", "s FROM t"),
+            ("ip", "'1.1.1.1'"),
+        ]:
+            statement = f"SELECT k FROM t WHERE {first} AND {column} IN (SELECT {values})"
+            assert query(db, statement) == [(1,)], statement
+
+
 def test_a_member_from_a_subquery_is_not_a_number(db):
     query(db, "CREATE TABLE t (k INT PRIMARY KEY, e ENUM('2', '3'))")
     query(db, "INSERT INTO t VALUES (1, '2'), (2, '3')")

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The SELECT language over tables in memory. t has five rows; big has k = 0..99999, shuffled. */
+/* The SELECT language over tables in memory. t has five rows; big has k = 0..99999, shuffled;
+ * many has the first rows of big. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -13,7 +15,7 @@
 
 #define NINES "99999999999999999999999999999999999999"
 
-enum { COLUMNS = 6, ROWS = 5, BIG_ROWS = 100000 };
+enum { COLUMNS = 6, ROWS = 5, BIG_ROWS = 100000, MANY_ROWS = 2000 };
 static const struct sql_source_column TYPES[COLUMNS] = {
     {.name = "k", .type = {.kind = TYPE_INT}},
     {.name = "s", .type = {.kind = TYPE_STRING}},
@@ -103,6 +105,9 @@ static const char *run(const char *text)
                                               .columns = TYPES,
                                               .vectors = vectors,
                                               .rows = vectors->rows};
+        if (strcmp(statement.tables[i].table, "many") == 0)
+            tables[i] = (struct sql_source_table){
+                .column_count = 1, .columns = TYPES, .vectors = &big, .rows = MANY_ROWS};
         if (strcmp(statement.tables[i].table, "stored") == 0)
             tables[i].scan = scan_stored;
     }
@@ -386,7 +391,6 @@ static void test_subqueries_in_expressions(void **state)
     fails("select greatest(json_parse(k), (select json_parse(10))) from t", "cannot order JSON");
     fails("select (select k from t)", "more than 1 row");
     fails("select (select 1, 2)", "1 column");
-    fails("select 1 in (select k from big)", "more than 2000 values");
     fails("select (select 1 from big where k = a.k) from t a", "columns of an outer query");
     fails("select k from t T where exists (select 1 from t where t.k = T.k + 1)",
           "columns of an outer query");
@@ -420,6 +424,94 @@ static void test_pushdown(void **state)
     SCANS("select 1 from stored a left join stored b on a.s = b.s where a.s = 'x' and b.k is null",
           "<k s `s` = 'x'><s `s` = 'x'>");
     is_dry_run = false;
+}
+
+/* An IN of table `many` uses up the values that a statement may list, so that a later one gets a set. */
+static void test_set_gives_the_results_of_a_list(void **state)
+{
+    static const char *const NUMBERS[] = {"k",
+                                          "p",
+                                          "f",
+                                          "w",
+                                          "p * 10",
+                                          "cast(k as decimal(38, 30))",
+                                          "cast(k as largeint)",
+                                          "cast(p as float)",
+                                          "cast(p as double)",
+                                          "k > 2",
+                                          "concat('0', k)",
+                                          "2",
+                                          "null",
+                                          NULL};
+    static const char *const TIMES[] = {"date", "cast(date as datetime(3))",
+                                        "date + interval k hour", "cast(date as string)", NULL};
+    static const char *const TEXTS[] = {"s", "upper(s)", "cast(s as varchar(1))", "'a'", NULL};
+    static const char *const DOCUMENTS[] = {"json_parse(k)", "json_parse(p * 10)", "k", NULL};
+    static const char *const *const FAMILIES[] = {NUMBERS, TIMES, TEXTS, DOCUMENTS};
+    static const char *const ROWS_OF_SET[] = {"k < 3", "k > 1", "k > 9"};
+    char in[256], text[512];
+
+    (void)state;
+    for (size_t f = 0; f < sizeof FAMILIES / sizeof FAMILIES[0]; f++) {
+        for (const char *const *a = FAMILIES[f]; *a != NULL; a++) {
+            for (const char *const *b = FAMILIES[f]; *b != NULL; b++) {
+                snprintf(in, sizeof in, "(%s) in (select %s from t where %s) from t", *a, *b,
+                         ROWS_OF_SET[(size_t)(a - FAMILIES[f] + b - FAMILIES[f]) % 5 / 2]);
+                snprintf(text, sizeof text, "select true, %s", in);
+                char *listed = strdup(run(text));
+                snprintf(text, sizeof text, "select 0 in (select k from many), %s", in);
+                if (listed[0] != '[' || strcmp(run(text), listed) != 0)
+                    fail_msg("%s: the list gives %s, the set %s", in, listed, run(text));
+                free(listed);
+            }
+        }
+    }
+}
+
+static void test_large_sets(void **state)
+{
+    (void)state;
+    GIVES("select count(*), min(k) from big where k not in (select k + 3 from big)", "[3,0]");
+    GIVES("select k from t where k not in (select nullif(k + 3, 9) from big)", "");
+    GIVES("select sum(k) in (select k * 5 from big), null in (select k from big) from t",
+          "[1,null]");
+    GIVES("select k from t where 7 in (select k from big) and k < 2", "[1]");
+    GIVES("select count(*) from t where repeat(s, 999999) in (select repeat(s, 999999) from t)",
+          "[4]");
+    fails("select 1 in (select if(k = 77, 'x', k) from big)", "'x' is not a valid DOUBLE");
+    fails("select 'a' in (select json_parse(k) from big)", "cannot mix text");
+    fails("select 'a' in (select concat(k, repeat('x', 999)) from big)", "values of IN (query)");
+    /* The table gets neither the set, nor a part that the set may guard, nor the limit. */
+    SCANS("select s from stored where k in (select k from big) and p > 0 and k * k > 1 limit 1",
+          "<k p s `p` > 0>");
+    SCANS("select 1 from (select * from stored) x where 7 in (select k from big) or k = 1", "<k >");
+}
+
+static void test_query_of_a_precommit_refuses_losses(void **state)
+{
+    (void)state;
+    GIVES("select k from t where s < 0 or \"s\" is null", "");
+    fails("select k from t for transaction 'l' where s < 0", "column 's': 'a' is not a valid");
+    session.precommit_txn = 1;
+    fails("select k from t where cast(s as int) is null", "'a' is not a valid INT");
+    fails("select k from t where k = 5 and s < 0", "'' is not a valid DOUBLE");
+    fails("select k from t where k in (select s from t)", "'a' is not a valid number");
+    fails("select k from t order by k / f", "'/' has no result for 1, 0");
+    fails("select json_parse('[1]') < k from t", "'[1]' is not a number");
+    fails("select k from stored where k = cast('x' as int)", "'x' is not a valid INT");
+    fails("select k from stored where k > 0 and 1 / 0", "'/' has no result");
+    fails("select k\nfrom t where \"s\" is null", "line 2, column 14: double quotes");
+    GIVES("select '\"' as \"a\" from t where k = 1 /* \"b\" */", "['\\'']");
+
+    GIVES("select k from t where s regexp '^[0-9]+$' and s < 0", "");
+    GIVES("select k from t where s < 0 and s regexp '^[0-9]+$'", "");
+    GIVES("select k from t where s not regexp '^[0-9]+$' or s < 0", "[1],[2],[3],[5]");
+    GIVES("select sum(if(s regexp '^[0-9]+$', s + 0, k)), max(k / nullif(k - 1, 0)) from t",
+          "[15,2]");
+    GIVES("select json_parse('null') = k from t where k = 1", "[0]");
+    SCANS("select 1 from (select * from stored) x where s regexp '^1' and s < 0 and f > 1",
+          "<s f `f` > 1>");
+    session.precommit_txn = 0;
 }
 
 static void test_joins(void **state)
@@ -542,6 +634,9 @@ int main(void)
                                        cmocka_unit_test(test_subqueries),
                                        cmocka_unit_test(test_subqueries_in_expressions),
                                        cmocka_unit_test(test_pushdown),
+                                       cmocka_unit_test(test_set_gives_the_results_of_a_list),
+                                       cmocka_unit_test(test_large_sets),
+                                       cmocka_unit_test(test_query_of_a_precommit_refuses_losses),
                                        cmocka_unit_test(test_joins),
                                        cmocka_unit_test(test_expansion_is_bounded),
                                        cmocka_unit_test(test_comparisons_with_constants),
