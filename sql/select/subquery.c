@@ -31,6 +31,7 @@ struct result {
     struct sql_context *ctx;
     struct sql_builder builder;
     bool is_exists;
+    bool refuses_null;
     const struct sql_node *parent; /* may be NULL */
     struct column_type type;
     const struct schema_column *declared; /* as in struct sql_node */
@@ -78,6 +79,12 @@ static bool add_distinct(void *data, const struct vector *columns, uint32_t rows
 {
     struct result *r = data;
 
+    for (uint32_t row = 0; r->refuses_null && row < rows; row++)
+        if (vector_is_null(columns, row))
+            return sql_fail(
+                r->ctx, TG_INVALID,
+                "could not evaluate NOT IN: its subquery returns a NULL, so it would be "
+                "true for no row; add WHERE column IS NOT NULL to the subquery");
     if (r->distinct.keys.column_count == 0 &&
         !row_buffer_add_columns(r->ctx, &r->distinct.keys, columns, 1))
         return false;
@@ -173,12 +180,14 @@ static void keep_distinct(const struct evaluation *e, struct result *r,
 }
 
 static void evaluate(const struct evaluation *e, struct sql_subquery *subquery,
-                     const struct sql_node *parent, struct sql_node *cast)
+                     const struct sql_node *parent, struct sql_node *cast, bool null_is_false)
 {
     struct sql_context *ctx = e->ctx;
     struct result r = {.ctx = ctx,
                        .builder.tree = &subquery->values,
                        .is_exists = subquery->is_exists,
+                       /* A check would pass every row that NOT IN is meant to find. */
+                       .refuses_null = ctx->reads_precommit && !null_is_false,
                        .parent = parent};
     const bool is_in = subquery->in != NULL;
     struct sql_select select = {.source = SQL_FROM_SUBQUERY,
@@ -228,13 +237,22 @@ static void evaluate(const struct evaluation *e, struct sql_subquery *subquery,
     sql_check(ctx, r.builder.lexer.err);
 }
 
-static void walk(const struct evaluation *e, struct sql_node *parent, struct sql_node *node)
+/* Whether a NULL in this argument selects the same rows as false, if that holds for the node. */
+static bool passes_null_as_false(const struct sql_node *node, uint32_t argument)
+{
+    return is_call(node, "and", 2) || is_call(node, "or", 2) ||
+           (is_call(node, "in", 2) && argument == 1);
+}
+
+/* Evaluates the subqueries in `node`. `null_is_false` holds for a condition and its operands of AND and OR. */
+static void walk(const struct evaluation *e, struct sql_node *parent, struct sql_node *node,
+                 bool null_is_false)
 {
     if (node == NULL || e->ctx->err != 0)
         return;
     if (node->kind != SQL_NODE_CAST || node->len == 0) {
         for (uint32_t i = 0; i < node->count; i++)
-            walk(e, node, node->args[i]);
+            walk(e, node, node->args[i], null_is_false && passes_null_as_false(node, i));
         return;
     }
     const unsigned long index = strtoul(node->text, NULL, 10);
@@ -251,7 +269,7 @@ static void walk(const struct evaluation *e, struct sql_node *parent, struct sql
         subquery->in = parent;
         subquery->operand = parent->args[0];
     }
-    evaluate(e, subquery, parent, node);
+    evaluate(e, subquery, parent, node, null_is_false);
 }
 
 bool subquery_evaluate(struct sql_context *ctx, const struct sql_statement *statement,
@@ -264,9 +282,9 @@ bool subquery_evaluate(struct sql_context *ctx, const struct sql_statement *stat
 
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         for (uint32_t t = 0; t < lists[i].count; t++)
-            walk(&e, NULL, (struct sql_node *)lists[i].list[t].node);
+            walk(&e, NULL, (struct sql_node *)lists[i].list[t].node, false);
     for (size_t i = 0; i < sizeof conditions / sizeof conditions[0]; i++)
-        walk(&e, NULL, (struct sql_node *)conditions[i]);
+        walk(&e, NULL, (struct sql_node *)conditions[i], true);
     return ctx->err == 0;
 }
 

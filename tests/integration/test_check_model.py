@@ -31,6 +31,7 @@ class Kind:
 
 
 KINDS = [
+    Kind("STRING", ["a"], [""], ["{c} IS NULL"], is_error=False),
     Kind(
         "VARCHAR(40)",
         ["2.50", "7", "1e2", r"\N"],

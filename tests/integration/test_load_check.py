@@ -115,6 +115,16 @@ def test_check_reads_other_tables_as_committed(c):
     tool(c, "load", "d.t", "good.csv", *flags)
     assert keys(c) == [1, 2]
 
+    c.sql("INSERT INTO d.known VALUES (NULL)")
+    for condition, reason in {
+        "k NOT IN (SELECT k FROM known)": "subquery returns a NULL",
+        "v > 0 AND (k IN (SELECT k FROM known)) = false": "subquery returns a NULL",
+        "k NOT IN (SELECT k FROM known WHERE k IS NOT NULL)": "it returned 1 row",
+        "v < 0 OR k IN (SELECT k FROM known)": "it returned 2 rows",
+    }.items():
+        check = f"--check=SELECT k FROM t WHERE {condition}"
+        assert reason in tool(c, "load", "d.t", "more.csv", check, status=1)
+
 
 def test_check_fails_on_a_value_that_it_cannot_read(c, tmp_path):
     (tmp_path / "prices.csv").write_text("id,price\n1,2.50\n2,-$7.00\n")
