@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tidegate load: its flags, and the form that sends a plain Stream Load. */
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -414,6 +415,34 @@ static uint64_t hash_label_flags(const struct load_flags *f)
     return hash;
 }
 
+/* The length of the scheme if the argument is a URL and no local file, or else 0. */
+static size_t url_scheme_length(const char *path)
+{
+    size_t len = 0;
+
+    while (isalnum((unsigned char)path[len]) || path[len] == '+')
+        len++;
+    return strncmp(path + len, "://", strlen("://")) == 0 && access(path, F_OK) != 0 ? len : 0;
+}
+
+/* Names only the scheme, because the rest of a URL may hold a secret. */
+static int check_local(const struct cli_usage *usage, const struct cli_args *args)
+{
+    for (size_t i = 0; i < args->count; i++) {
+        const size_t len = url_scheme_length(args->items[i]);
+
+        if (len > 0)
+            return cli_usage_error(
+                usage,
+                "could not load the %.*s:// URL, because this command reads only "
+                "local paths; for s3:// and http[s]:// URLs, start a Broker Load "
+                "with the statement LOAD LABEL (see docs/guide/broker-load.md), "
+                "or download the file first",
+                (int)len, args->items[i]);
+    }
+    return CLI_OK;
+}
+
 static int load(const struct cli_usage *usage, struct load_flags *f, const struct cli_args *args)
 {
     struct buf lines = BUF_INIT;
@@ -527,5 +556,6 @@ int cli_load(int argc, char **argv)
         return rc;
     if (!cli_take_table(&args, 0, &f.connect, &o->table) || args.count == 0)
         return cli_usage_error(&usage, "expected DB.TABLE, or --db and a table in it, and a FILE");
-    return load(&usage, &f, &args);
+    rc = check_local(&usage, &args);
+    return rc != CLI_OK ? rc : load(&usage, &f, &args);
 }

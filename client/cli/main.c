@@ -59,15 +59,65 @@ static const struct {
     {"backup", cli_backup, "create, verify or restore a backup of a database or the cluster"},
 };
 
-static void print_help(FILE *out)
+enum { GROUP_COMMANDS_MAX = 12 };
+
+/* The order of --help. A command that no group names comes last. */
+static const struct {
+    const char *title;
+    const char *names[GROUP_COMMANDS_MAX + 1];
+} groups[] = {
+    {"Get started", {"start", "load", "sql", "status"}},
+    {"Read", {"scan", "get", "range", "history", "diff", "changes", "timeline", "show"}},
+    {"Move data in and out", {"txn", "mirror", "export", "backup"}},
+    {"Undo a mistake", {"revert", "restore", "recycle-bin", "recover"}},
+    {"Keep or delete history", {"savepoint", "hold", "clean", "purge"}},
+};
+
+static bool is_in_group(const char *name)
 {
-    fputs("Usage: tidegate COMMAND [FLAGS]\nUse tidegate COMMAND --help for details.\n\n", out);
+    for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++)
+        for (const char *const *member = groups[i].names; *member != NULL; member++)
+            if (strcmp(*member, name) == 0)
+                return true;
+    return false;
+}
+
+/* Prints a command's line if it has the name `wanted`, or if that is NULL and it is in no group. */
+static void print_command(FILE *out, const char *wanted, const char *command, const char *help)
+{
+    char name[NAME_BYTES];
+
+    snprintf(name, sizeof name, "%.*s", (int)strcspn(command, " "), command);
+    if (wanted != NULL ? strcmp(name, wanted) == 0 : !is_in_group(name))
+        fprintf(out, "  %-12s %s\n", name, help);
+}
+
+static void print_commands(FILE *out, const char *wanted)
+{
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
-        fprintf(out, "  %-12s %s\n", commands[i].name, commands[i].help);
+        print_command(out, wanted, commands[i].name, commands[i].help);
     for (const struct operation *op = op_table; op->kind != 0; op++)
         if (op->help.summary != NULL)
-            fprintf(out, "  %-12.*s %s\n", (int)strcspn(op->command, " "), op->command,
-                    op->help.summary);
+            print_command(out, wanted, op->command, op->help.summary);
+}
+
+static void print_help(FILE *out)
+{
+    fputs("Usage: tidegate COMMAND [FLAGS]\n"
+          "Use tidegate COMMAND --help for details.\n\n"
+          "Example:\n"
+          "  $ tidegate load shop.orders orders.csv --create --evolve\n"
+          "      create the table if it is missing, fit it to the file, and load the file once\n"
+          "  $ tidegate sql 'SELECT count(*) FROM shop.orders'\n"
+          "      count its rows\n",
+          out);
+    for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
+        fprintf(out, "\n%s:\n", groups[i].title);
+        for (const char *const *name = groups[i].names; *name != NULL; name++)
+            print_commands(out, *name);
+    }
+    fputs("\nOperate a cluster:\n", out);
+    print_commands(out, NULL);
 }
 
 static int run(int argc, char **argv)

@@ -6,6 +6,7 @@ the next `tidegate cluster start`."""
 import http.server
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -228,6 +229,20 @@ def test_redirect_retries_are_bounded(cluster):
 
 def test_help_for_a_command():
     assert tool("help", "load") == tool("load", "--help") != tool("help")
+
+
+def test_help_has_an_example_and_groups():
+    text = tool("--help")
+    names = re.findall(r"^  ([a-z][\w-]*) ", text, re.M)
+    assert "$ tidegate load " in text and "\nGet started:\n  start " in text
+    assert names[1] == "load" and "declare-lost" in names and len(names) == len(set(names))
+
+
+def test_load_of_a_url_names_broker_load():
+    for url in "s3://b/x.parquet", "https://host/x.csv?signature=secret", "gs://b/x":
+        for flags in (), ("--raw",):
+            output = tide.run("tidegate", "load", "d.t", url, *flags, status=2)
+            assert "Broker Load" in output and "secret" not in output
 
 
 def test_sql_prints_csv(cluster, tmp_path):
