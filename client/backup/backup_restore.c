@@ -259,7 +259,8 @@ static int create_table(struct restore *r, const struct json_value *table)
     return err;
 }
 
-/* TIMESTAMP values are local times of the original cluster. */
+/* TIMESTAMP values are local times of the original cluster. A cluster of 0.4.0 would refuse the
+ * property 'time_zone', so this uses its alias. */
 static int keep_timestamp_zone(struct restore *r, const struct json_value *table)
 {
     const char *zone = backup_text(table, "timestamp_zone");

@@ -15,6 +15,7 @@
 #include "client/import/destination.h"
 #include "client/import/detect.h"
 #include "client/import/earlier_loads.h"
+#include "client/import/undo_ddl.h"
 #include "client/import/upload.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
@@ -51,6 +52,7 @@ struct file_load {
     char table_zone[NAME_BYTES];  /* "" if it has none, or the user chose a zone */
     char table_exact[NAME_BYTES]; /* its property, which overrides flags; "" if it has none */
     struct evolution evolution;
+    uint64_t watched_us; /* from undo_ddl_watch, or 0 */
     bool is_overtaken; /* with --evolve: someone else has created or altered the table meanwhile */
 };
 
@@ -216,6 +218,8 @@ static int prepare_evolution(struct file_load *job)
                         .allows_rounding = job->options->allow_rounding,
                         .table_forbids_rounding = strcmp(job->table_exact, "true") == 0};
     job->survey.evolution = &job->evolution;
+    if (err == 0 && (job->evolution.growth.allows_misfits || job->options->allow_rounding))
+        err = undo_ddl_watch(&job->destination, &job->watched_us);
     if (err == 0)
         err = destination_show_create(&job->destination, &definition);
     if (err == 0 && !evolution_open(&job->evolution, &job->columns, buf_cstr(&definition)))
@@ -270,8 +274,9 @@ static void warn_of_nested_instants(const struct file_load *job, const char *zon
                 job->columns.names[i], job->options->zone != NULL ? job->options->zone : zone);
 }
 
-/* Appends the PROPERTIES of a new table. If they give it a zone, the load uses that too. */
-static void print_properties(struct file_load *job, struct buf *statement)
+/* Appends the PROPERTIES of a new table. If they give it a zone, the load uses that too.
+ * `in_utc` is the text for that zone. */
+static void print_properties(struct file_load *job, const char *in_utc, struct buf *statement)
 {
     const bool is_partial = job->options->is_partial;
     const bool is_in_utc = column_list_has_instants(&job->columns);
@@ -279,7 +284,7 @@ static void print_properties(struct file_load *job, struct buf *statement)
     if (is_partial || is_in_utc)
         buf_printf(statement, "\nPROPERTIES (%s%s%s)",
                    is_partial ? "'enable_unique_key_merge_on_write' = 'true'" : "",
-                   is_partial && is_in_utc ? ", " : "", is_in_utc ? CLIENT_TABLE_IN_UTC : "");
+                   is_partial && is_in_utc ? ", " : "", is_in_utc ? in_utc : "");
     if (is_in_utc && job->options->zone == NULL)
         strcpy(job->table_zone, "UTC");
 }
@@ -303,14 +308,18 @@ static int create_table(struct file_load *job)
     ascii_backquote(options->table, &statement);
     int err =
         column_list_print_definition(&job->columns, options->key, options->strict, &statement, msg);
-    print_properties(job, &statement);
+    const size_t properties_at = statement.len;
+    print_properties(job, CLIENT_TABLE_IN_UTC, &statement);
     const char *text = buf_cstr(&statement);
     TG_CHECK_MEMORY(text != NULL);
     if (err == 0 && !options->dry_run)
         err = destination_create(&job->destination, text);
     job->is_overtaken = err != 0 && options->evolve && msg->cause == CAUSE_TABLE_EXISTS;
+    statement.len = properties_at; /* the user sees the zone as SHOW CREATE TABLE gives it */
+    print_properties(job, "'time_zone' = 'UTC'", &statement);
+    TG_CHECK_MEMORY(buf_cstr(&statement) != NULL);
     if (err == 0 && (!options->quiet || options->dry_run))
-        printf("%s;\n", text);
+        printf("%s;\n", buf_cstr(&statement));
     buf_close(&statement);
     return err != 0 ? tg_wrap(msg, err, "could not create table %s.%s", options->db, options->table)
                     : 0;
@@ -671,8 +680,7 @@ static int check_transaction(struct file_load *job)
             "%s, and transaction %" PRIu64
             " may still have to be aborted with `tidegate txn abort --db %s --txn %" PRIu64 "`",
             reason.text, d->txn, d->db, d->txn);
-    return tg_fail(&d->msg, err, "nothing was loaded, because %s%s", reason.text,
-                   job->columns.inferred ? "; the new table remains" : "");
+    return tg_fail(&d->msg, err, "nothing was loaded, because %s", reason.text);
 }
 
 /* Commits, or with --two-phase only precommits. A repeated precommit has no effect. */
@@ -712,17 +720,15 @@ static int run_transaction(struct file_load *job)
     }
     TG_CHECK_MEMORY(buf_cstr(&remedy) != NULL);
     if (err == 0 && !sent) {
-        destination_abort(
-            d,
-            interrupted
-                ? "interrupted"
-                : "a file could not be loaded"); /* otherwise the timeout or the next run does it */
-        err = tg_fail(&d->msg, TG_CANCELED, "nothing was loaded%s%s", buf_cstr(&remedy),
-                      job->columns.inferred ? "; the new table remains" : "");
+        /* If this fails, the timeout or the next run aborts it. */
+        destination_abort(d, interrupted ? "interrupted" : "a file could not be loaded");
+        err = tg_fail(&d->msg, TG_CANCELED, "nothing was loaded%s", buf_cstr(&remedy));
         buf_close(&remedy);
         return err;
     }
     buf_close(&remedy);
+    if (err == 0 && job->watched_us != 0)
+        err = undo_ddl_check_watch(d, job->watched_us);
     /* The checks come first, so that the files of a refused load can be loaded again in another set. */
     if (err == 0 && options->checks.count > 0 && (err = check_transaction(job)) != 0)
         return err;
@@ -895,12 +901,25 @@ static void reset_table(struct file_load *job)
     job->is_overtaken = false;
 }
 
+static void undo_table_change(const struct file_load *job)
+{
+    struct buf report = BUF_INIT;
+
+    undo_ddl(&job->destination, &report);
+    TG_CHECK_MEMORY(buf_cstr(&report) != NULL);
+    fflush(stdout);
+    fputs(buf_cstr(&report), stderr);
+    buf_close(&report);
+}
+
 static int run_attempts(struct file_load *job, const char *const *paths, size_t count)
 {
     for (unsigned attempt = 1;; attempt++) {
         const int err = run_job(job, paths, count);
         const bool repeats = job->is_overtaken && attempt < EVOLVE_ATTEMPTS;
 
+        if (err != 0)
+            undo_table_change(job);
         reset_table(job);
         if (!repeats)
             return err;

@@ -72,7 +72,8 @@ static void find_time_zone(const char *definition, char zone[NAME_BYTES])
 {
     char value[NAME_BYTES];
 
-    if (find_property(definition, "row_ttl.time_zone", zone))
+    if (find_property(definition, "time_zone", zone) ||
+        find_property(definition, "row_ttl.time_zone", zone))
         return;
     bool is_dynamic = find_property(definition, "dynamic_partition.enable", value)
                           ? strcasecmp(value, "false") != 0
@@ -148,12 +149,16 @@ int destination_count_rows(struct destination *d, uint64_t *rows)
     return err;
 }
 
-static int run(struct destination *d, const char *statement)
+static int run(struct destination *d, enum own_ddl_kind kind, const char *statement)
 {
     const struct json_value *data;
 
     TG_CHECK_MEMORY(statement != NULL);
-    return client_sql(d->client, "", statement, &data, &d->msg);
+    const int err = client_sql(d->client, "", statement, &data, &d->msg);
+    if (err == 0)
+        d->ddl = (struct own_ddl){kind, client_json_uint(data, "table_id"),
+                                  client_json_uint(data, "table_version")};
+    return err;
 }
 
 int destination_create(struct destination *d, const char *statement)
@@ -161,17 +166,17 @@ int destination_create(struct destination *d, const char *statement)
     struct buf database = BUF_INIT;
 
     if (!d->lacks_database)
-        return run(d, statement);
+        return run(d, OWN_DDL_CREATE, statement);
     buf_append_str(&database, "CREATE DATABASE IF NOT EXISTS ");
     ascii_backquote(d->db, &database);
-    int err = run(d, buf_cstr(&database));
+    int err = run(d, OWN_DDL_NONE, buf_cstr(&database));
     buf_close(&database);
-    return err != 0 ? err : run(d, statement);
+    return err != 0 ? err : run(d, OWN_DDL_CREATE, statement);
 }
 
 int destination_alter(struct destination *d, const char *statement)
 {
-    return run(d, statement);
+    return run(d, OWN_DDL_ALTER, statement);
 }
 
 int destination_created_us(struct destination *d, uint64_t *created_us)
@@ -410,7 +415,8 @@ static int end_transaction(struct destination *d, const char *operation, const c
         int err = two_phase(d, headers);
 
         if (err == TG_REFUSED && doris_is_repeated(d->msg.text, operation))
-            return 0;
+            err = 0;
+        d->is_aborted |= err == 0 && strcmp(operation, "abort") == 0;
         if (err == 0 || err == TG_REFUSED || attempt == END_ATTEMPTS)
             return err;
         sleep(1);

@@ -8,6 +8,15 @@
 #include "client/import/column_list.h"
 #include "common/catalog/txn.h"
 
+enum own_ddl_kind { OWN_DDL_NONE, OWN_DDL_CREATE, OWN_DDL_ALTER };
+
+/* The statement with which the import has created or altered the table. */
+struct own_ddl {
+    enum own_ddl_kind kind;
+    uint64_t table_id; /* this and the version are from its response; 0 if that has none */
+    uint64_t version;
+};
+
 struct destination {
     struct client *client;
     const char *db;
@@ -21,6 +30,8 @@ struct destination {
     bool has_key;        /* UNIQUE or AGGREGATE; likewise */
     bool is_from_backup; /* while the timeline has the restore; set by destination_created_us */
     uint64_t expired_us; /* the timeline may have gaps up to this time; likewise */
+    struct own_ddl ddl;  /* set by destination_create and destination_alter */
+    bool is_aborted;     /* the server has confirmed that `txn` is aborted */
     struct tg_errmsg msg;
 };
 
@@ -36,7 +47,7 @@ struct stored_input {
 int destination_columns(struct destination *destination, struct column_list *columns);
 /* Replaces `text` with the table's CREATE TABLE statement, terminated. */
 int destination_show_create(struct destination *destination, struct buf *text);
-/* The zone in which the table's row TTL or dynamic partitions read its times; "" without those.
+/* The table's own zone, or else that of its dynamic partitions, or "".
  * Also its property "exact", or "", and whether it has the comment COLUMN_LIST_REORDERED. */
 int destination_definition(struct destination *destination, char zone[NAME_BYTES],
                            char exact[NAME_BYTES], bool *reordered);

@@ -45,10 +45,20 @@ static bool parse_zone(const char *text, struct row_ttl_change *change)
     return true;
 }
 
+static bool has_prefix(const char *name)
+{
+    return strncasecmp(name, ROW_TTL_PREFIX, strlen(ROW_TTL_PREFIX)) == 0;
+}
+
+bool row_ttl_is_property(const char *name)
+{
+    return has_prefix(name) || strcasecmp(name, TABLE_ZONE_PROPERTY) == 0;
+}
+
 int row_ttl_parse(struct row_ttl_change *change, const char *name, const char *value,
                   struct tg_errmsg *msg)
 {
-    const char *key = name + strlen(ROW_TTL_PREFIX);
+    const char *key = has_prefix(name) ? name + strlen(ROW_TTL_PREFIX) : name;
     size_t len = strlen(value);
 
     if (strcasecmp(key, "column") == 0) {
@@ -62,13 +72,13 @@ int row_ttl_parse(struct row_ttl_change *change, const char *name, const char *v
             return tg_fail(msg, TG_INVALID, "%s must be a number up to %u", name, UINT32_MAX);
         change->has_seconds = true;
         change->seconds = (uint32_t)seconds;
-    } else if (strcasecmp(key, "time_zone") == 0) {
+    } else if (strcasecmp(key, TABLE_ZONE_PROPERTY) == 0) {
         if (!parse_zone(value, change))
             return tg_fail(msg, TG_INVALID,
                            "%s must be a zone such as UTC, +02:00 or Europe/Berlin", name);
     } else {
-        return tg_fail(msg, TG_INVALID,
-                       "unknown property '%s'; a row TTL has column, seconds and time_zone", name);
+        return tg_fail(msg, TG_INVALID, "unknown property '%s'; a row TTL has column and seconds",
+                       name);
     }
     return 0;
 }
@@ -76,6 +86,11 @@ int row_ttl_parse(struct row_ttl_change *change, const char *name, const char *v
 bool row_ttl_gives_zone(const struct row_ttl_change *change)
 {
     return change->has_offset || change->zone[0] != '\0';
+}
+
+bool row_ttl_gives_only_zone(const struct row_ttl_change *change)
+{
+    return row_ttl_gives_zone(change) && change->column[0] == '\0' && !change->has_seconds;
 }
 
 bool row_ttl_is_given(const struct row_ttl_change *change)
@@ -91,7 +106,7 @@ int row_ttl_apply(const struct row_ttl_change *change, struct schema *schema, st
     if (change->column[0] != '\0' && at < 0)
         return tg_fail(msg, TG_INVALID, "unknown row_ttl.column '%s'", change->column);
     if (change->has_seconds ? change->seconds == 0
-                            : ttl->seconds == 0 && !row_ttl_is_given(change)) {
+                            : ttl->seconds == 0 && change->column[0] == '\0') {
         ttl->column = ttl->seconds = 0;
         ttl->offset = 0;
         return 0;

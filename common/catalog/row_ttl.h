@@ -7,6 +7,9 @@
 #include "common/codec/record.h"
 
 #define ROW_TTL_PREFIX "row_ttl."
+/* The property for a table's zone, which is stored with its TTL, and the former name of that property. */
+#define TABLE_ZONE_PROPERTY "time_zone"
+#define TABLE_ZONE_ALIAS    ROW_TTL_PREFIX "time_zone"
 /* Stands for the time of a read when the cluster's clock was wrong. */
 #define ROW_TTL_TIME_UNKNOWN UINT64_MAX
 
@@ -20,11 +23,14 @@
     F(SINCE(2, CHARS(NAME_BYTES)), zone) /* a tz name, instead of the offset */
 RECORD_DECLARE(row_ttl_change, ROW_TTL_CHANGE_FIELDS);
 
-/* `name` starts with ROW_TTL_PREFIX. May read a time zone. Returns 0 or TG_INVALID. */
+/* Whether the name starts with ROW_TTL_PREFIX or is TABLE_ZONE_PROPERTY, in any case. */
+bool row_ttl_is_property(const char *name);
+/* row_ttl_is_property must hold for `name`. May read a time zone. Returns 0 or TG_INVALID. */
 int row_ttl_parse(struct row_ttl_change *change, const char *name, const char *value,
                   struct tg_errmsg *msg);
 bool row_ttl_is_given(const struct row_ttl_change *change);
 bool row_ttl_gives_zone(const struct row_ttl_change *change);
+bool row_ttl_gives_only_zone(const struct row_ttl_change *change);
 /* Applies the change, which may be empty, and checks the TTL against the columns. Returns 0 or
  * TG_INVALID. Pure. */
 int row_ttl_apply(const struct row_ttl_change *change, struct schema *schema,

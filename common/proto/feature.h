@@ -32,6 +32,12 @@ enum feature {
     FEATURE_INPUT_DIGESTS = 5,
     /* A client can begin a transaction that its next attempt may abort. */
     FEATURE_PREEMPTION = 5,
+    /* Tables record the changes that make no version, so that UNDO_DDL can detect them. */
+    FEATURE_UNDO_DDL = 5,
+    /* ALTER TABLE sets a zone without naming a TTL, and SHOW CREATE TABLE prints "time_zone". */
+    FEATURE_ZONE_PROPERTY = 5,
+    /* An abort says whether its reason is the client's. */
+    FEATURE_ABORT_REASONS = 5,
 };
 
 /* Whether a cluster at `level` has the feature. A participant passes the level from a response of

@@ -186,6 +186,7 @@ MESSAGE_DEFINE(msg_sql_reply, MSG_SQL_REPLY_FIELDS);
 /* ---- msg_query.h ---- */
 
 MESSAGE_DEFINE(msg_query, MSG_QUERY_FIELDS);
+RECORD_DEFINE(ddl_version, DDL_VERSION_FIELDS, );
 MESSAGE_DEFINE(msg_query_reply, MSG_QUERY_REPLY_FIELDS);
 
 /* ---- msg_read.h ---- */

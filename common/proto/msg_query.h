@@ -78,11 +78,19 @@ enum query_dialect { DIALECT_DORIS, DIALECT_MYSQL, DIALECT_DUMP };
     F(ADDED(UINT(uint64_t)), filter_rows)
 MESSAGE_DECLARE(msg_query, MSG_QUERY_FIELDS);
 
+/* The version that a CREATE TABLE or an ALTER TABLE of columns has made. Zero for other statements,
+ * for one without an effect, and below FEATURE_UNDO_DDL. */
+#define DDL_VERSION_FIELDS(F) \
+    F(UINT(table_id), table)  \
+    F(UINT(version_t), version)
+RECORD_DECLARE(ddl_version, DDL_VERSION_FIELDS);
+
 /* data is a result (common/operation/result.h) only if that was wanted. Otherwise it is JSON for the
  * "data" member of the response envelope (docs/reference/http-api.md). */
 #define MSG_QUERY_REPLY_FIELDS(F) \
     F(BUF(QUERY_REPLY_MAX), data) \
-    F(ADDED(BOOL), is_result)
+    F(ADDED(BOOL), is_result)     \
+    F(ADDED(RECORD(ddl_version)), made)
 MESSAGE_DECLARE(msg_query_reply, MSG_QUERY_REPLY_FIELDS);
 
 #endif

@@ -108,6 +108,15 @@ OPERATION(RESTORE, 19, step, op_restore, .need = PRIV_LOAD | PRIV_ALTER,
         {"RestoredVersion", "restored_version", RESULT_NUMBER},
         {"TransactionId", NULL, RESULT_NUMBER}})
 
+/* `tidegate load` sends it. The handler also checks the privilege of the drop or the restore. */
+OPERATION(UNDO_DDL, 141, step, op_undo_ddl, .need = PRIV_LOAD,
+    .method = "POST", .path = "/api/{db}/{table}/_undo_ddl",
+    .parameters = {
+        {"table_id", NULL, OP_NUMBER, .rule = OP_REQUIRED, .min = 1, .max = INT64_MAX},
+        {"version", NULL, VERSION_NUMBER, .rule = OP_REQUIRED},
+        {"label", NULL, OP_TEXT, .min = 1, .max = LABEL_BYTES - 1}},
+    .columns = {{NULL, "action", RESULT_TEXT}})
+
 OPERATION(REVERT, 70, step, op_revert, .need = PRIV_LOAD | PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_revert", .writes_rows = true,
     .sql = {.keywords = "REVERT TABLE", .operands = "{table}"},

@@ -1155,6 +1155,42 @@ paths:
                   - {properties: {data: {$ref: '#/components/schemas/Restore'}}}
         default: {$ref: '#/components/responses/Error'}
 
+  /api/{db}/{table}/_undo_ddl:
+    post:
+      operationId: undoDdl
+      tags: [Timeline]
+      summary: Take back a CREATE TABLE or ALTER TABLE, unless the table has changed or is in use
+      description: Also needs DROP_PRIV for a CREATE TABLE, and ALTER_PRIV for an ALTER TABLE.
+      x-requires: [LOAD_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - name: table_id
+          in: query
+          required: true
+          description: The `table_id` in the statement's response
+          schema: {type: integer, format: int64}
+        - name: version
+          in: query
+          required: true
+          description: The `table_version` in that response
+          schema: {type: integer, format: int64}
+        - name: label
+          in: query
+          description: Fails if the newest transaction with this label is not aborted
+          schema: {type: string}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data: {type: object, properties: {action: {type: string, enum: [drop, restore]}}}
+        default: {$ref: '#/components/responses/Error'}
+
   /api/{db}/{table}/_replication:
     post:
       operationId: setReplication
@@ -2900,6 +2936,8 @@ components:
         changed_values: {type: integer, format: int64}
         expired_rows: {type: integer, format: int64}
         version: {type: integer, format: int64, description: That a write has committed}
+        table_id: {type: integer, format: int64, description: Of the table that was created or altered}
+        table_version: {type: integer, format: int64, description: That CREATE TABLE or ALTER TABLE has made}
         txn_id: {type: integer, format: int64}
         state: {$ref: '#/components/schemas/TransactionState'}
         label: {type: string}
@@ -3232,14 +3270,14 @@ components:
     LoadError:
       type: object
       properties:
-        participant: {type: integer, format: int64}
+        participant: {type: integer, format: int64, description: 0 for an aborted transaction}
         time_us: {type: integer, format: int64}
         txn: {type: integer, format: int64, description: 0 if none began}
         db: {type: string}
         table: {type: string}
         label: {type: string}
         user: {type: string}
-        status: {type: string, enum: [success, publish_timeout, fail, unknown]}
+        status: {type: string, enum: [success, publish_timeout, fail, unknown, aborted]}
         message: {type: string}
         total_rows: {type: integer, format: int64}
         filtered_rows: {type: integer, format: int64}

@@ -101,8 +101,7 @@ static void set_export(struct sql_lexer *lexer, struct statement *stmt, const ch
 
 static bool is_schema_property(const char *name)
 {
-    return strncasecmp(name, ROW_TTL_PREFIX, strlen(ROW_TTL_PREFIX)) == 0 ||
-           strcasecmp(name, "exact") == 0;
+    return row_ttl_is_property(name) || strcasecmp(name, "exact") == 0;
 }
 
 static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const char *name,
@@ -127,7 +126,7 @@ static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const
         return ddl_index_parse_bloom_columns(lexer, stmt, value);
     } else if (strncasecmp(name, DYNAMIC_PREFIX, strlen(DYNAMIC_PREFIX)) == 0) {
         return ddl_partition_set_property(lexer, stmt, name, value);
-    } else if (strncasecmp(name, ROW_TTL_PREFIX, strlen(ROW_TTL_PREFIX)) == 0) {
+    } else if (row_ttl_is_property(name)) {
         struct tg_errmsg reason;
 
         if (row_ttl_parse(&stmt->change.ttl, name, value, &reason) != 0)
@@ -152,7 +151,7 @@ static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const
             lexer, TG_UNSUPPORTED,
             "property '%s' cannot be changed; ALTER TABLE sets bloom_filter_columns, "
             "clustering_loads, erasure_seconds, exact, export, replication_num, retention_seconds, "
-            "retention_versions, row_ttl.* and dynamic_partition.*",
+            "retention_versions, time_zone, row_ttl.* and dynamic_partition.*",
             name);
     } else if (strcasecmp(name, "write_quorum") == 0) {
         if (strcasecmp(value, "majority") != 0 && strcasecmp(value, "all") != 0)
@@ -188,6 +187,8 @@ static void check_repetition(struct sql_lexer *lexer, struct properties *seen, c
 {
     char lower[NAME_BYTES] = "";
 
+    if (strcasecmp(name, TABLE_ZONE_ALIAS) == 0)
+        name = TABLE_ZONE_PROPERTY;
     for (size_t i = 0; name[i] != '\0' && i + 1 < sizeof lower; i++)
         lower[i] = (char)tolower((unsigned char)name[i]);
     const char *earlier = properties_get(seen, lower);
@@ -230,9 +231,11 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct statement *stmt)
         (row_ttl_is_given(&stmt->change.ttl) || stmt->change.sets_exact)) {
         stmt->kind = STATEMENT_ALTER_COLUMNS;
         if (!only_schema)
-            return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
-                                     "%s changes the schema; set other properties separately",
-                                     stmt->change.sets_exact ? "exact" : "row_ttl.*");
+            return sql_lexer_fail_at(
+                lexer, TG_UNSUPPORTED, "%s changes the schema; set other properties separately",
+                stmt->change.sets_exact                      ? "exact"
+                : row_ttl_gives_only_zone(&stmt->change.ttl) ? TABLE_ZONE_PROPERTY
+                                                             : "row_ttl.*");
     }
     if (stmt->kind == STATEMENT_ALTER_TABLE && stmt->index[0] != '\0') {
         stmt->kind = STATEMENT_SET_BLOOM_FILTERS;

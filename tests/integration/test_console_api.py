@@ -136,3 +136,22 @@ def test_access_follows_the_table_and_the_user_not_their_names(cluster):
     for grant, count in ("d.private", 0), ("d.t", 0), ("d.*", 1):
         create_ann(f"SELECT_PRIV ON {grant}")
         assert visible() == count
+
+
+def test_abort_with_a_reason_is_a_load_error(cluster):
+    c = cluster()
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    reason = "check failed: SELECT * FROM t WHERE k < 0"
+    txn = c.precommit("t", "1\n", {"label": "rejected"})
+    c.two_phase({"txn_operation": "abort", "txn_id": txn, "reason": reason})
+    (load,) = c.status("/api/_load_errors?table=t")["loads"]
+    assert (load["label"], load["status"], load["message"]) == ("rejected", "aborted", reason)
+
+    c.sql("CREATE USER other IDENTIFIED BY 'pw'")
+    for privilege, visible in ("LOAD_PRIV", []), ("SELECT_PRIV", [load]):
+        c.sql(f"GRANT {privilege} ON d.t TO other")
+        response = tide.request(
+            c.address(), "GET", "/api/_load_errors", auth=tide.basic_auth("other", "pw")
+        )
+        assert response.json()["data"]["loads"] == visible

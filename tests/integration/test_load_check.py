@@ -130,8 +130,8 @@ def test_sample_is_bounded(c, tmp_path, rows, reason):
     flags = "--create", "-q", "--check", "SELECT * FROM wide ORDER BY k"
     lines = tool(c, "load", "d.wide", "wide.csv", *flags, status=1).splitlines()
     assert lines[1] == f"  it returned {reason}"
-    assert lines[3:-1] == [f"{k}  {'é' * 57}..." for k in range(10)]
-    assert "the new table remains" in lines[-1] and c.scan("wide") == []
+    assert lines[3:-2] == [f"{k}  {'é' * 57}..." for k in range(10)]
+    assert lines[-2] == "Dropped the new table d.wide again."
 
 
 def test_check_of_an_overwrite(c, tmp_path):

@@ -143,7 +143,7 @@ def test_default_key_changes_no_value(tool):
         tool.load(table, content, "--create")
         assert tool.rows(table) == [row]
     tool.load("keys", parquet({"v": [text + "a", text + "b"]}), "--create", "--key", "v", status=1)
-    assert tool.rows("keys") == []
+    assert "table not found" in str(tool.rows("keys"))
 
 
 def test_paths(tool):
@@ -666,7 +666,7 @@ def test_bad_rows_in_a_new_table(tool):
     assert "line 3 has 3 fields" in tool.load("t", "k,v\n1,a\n2,b,c\n3,d\n", "--create", status=1)
     assert "`k` DECIMAL" in tool.load("t", "k,v\n1,a\n1.5,b\n", "--create")
     assert "skipped 1" in tool.load("u", "k,v\n1,a\n2\n", "--create", "--max-filter-ratio=0.5")
-    assert "--max-filter-ratio; the new table remains" in tool.load(
+    assert "skip them with --max-filter-ratio" in tool.load(
         "v", '{"k":1}\n{"k":\n', "--create", status=1
     )
 
@@ -682,7 +682,7 @@ def test_file_that_changes(tool):
             file.write_text("k\n2\n")
             out.write("k\n3\n")
         assert "the file changed" in process.stderr.read()
-    assert process.returncode == 1 and tool.rows("t") == []
+    assert process.returncode == 1 and "table not found" in str(tool.rows("t"))
 
 
 @pytest.mark.long

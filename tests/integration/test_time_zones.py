@@ -225,6 +225,30 @@ def test_a_change_hides_and_moves_no_row(c):
     assert len(c.scan("ttl")) == 4
 
 
+def test_the_zone_is_a_property_of_its_own(c):
+    def definition(name):
+        return select(c, f"SHOW CREATE TABLE {name}")[0][1].replace(f"`{name}`", "`t`", 1)
+
+    create(c, "t", "'time_zone' = 'Asia/Tokyo'")
+    assert '\n"time_zone" = "Asia/Tokyo"' in definition("t") and "row_ttl" not in definition("t")
+    create(c, "alias", "'row_ttl.seconds' = '0', 'row_ttl.time_zone' = 'Asia/Tokyo'")
+    create(c, "altered", "'exact' = 'false'")
+    c.sql("ALTER TABLE d.altered SET ('time_zone' = 'Asia/Tokyo')")
+    assert definition("alias") == definition("altered") == definition("t")
+    c.load_ok("t", "1", {"columns": "k"})
+    assert offsets(c, "t") == [9]
+
+    create(c, "ttl", TTL)
+    c.sql("ALTER TABLE d.ttl SET ('time_zone' = '+02:00')")
+    assert '"row_ttl.seconds" = "3600",\n"time_zone" = "+02:00"' in definition("ttl")
+    for properties, error in {
+        "'time_zone' = 'Nowhere'": "time_zone must be a zone",
+        "'time_zone' = 'UTC', 'row_ttl.time_zone' = 'Asia/Tokyo'": "given twice",
+        "'time_zone' = 'UTC', 'row_ttl.column' = 'seen'": "needs both",
+    }.items():
+        assert error in c.sql(f"ALTER TABLE d.t SET ({properties})", fails=True)
+
+
 def test_a_removed_ttl_keeps_its_zone(c):
     create(c, "t", TTL + ", 'row_ttl.time_zone' = '-06:00'")
     c.load_ok("t", f"1\t{datetime.now(UTC).isoformat()}", {"timezone": "-06:00"})

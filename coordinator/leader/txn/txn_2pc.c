@@ -208,6 +208,9 @@ void txn_2pc_make_command(const struct state *state, const struct msg_txn_2pc *m
     finish->db = target->db;
     finish->condition = message->condition;
     finish->preempts = target->preempts;
+    finish->has_client_reason = target->operation == TXN_2PC_ABORT && !target->preempts &&
+                                message->reason[0] != '\0' &&
+                                state_has(state, FEATURE_ABORT_REASONS);
     read_set_assign(&finish->reads, &message->reads);
     if (target->operation == TXN_2PC_ABORT)
         snprintf(finish->reason, sizeof finish->reason, "%s", abort_reason(message, target));

@@ -159,6 +159,13 @@ int apply_alter_columns(struct state *state, const struct command_alter_schema *
 
     if (err != 0 || (err = catalog_find_table(database, command->table, &table, &result->msg)) != 0)
         return err;
+    const bool sets_zone_without_ttl =
+        row_ttl_gives_only_zone(&command->change.ttl) && table->schema.ttl.seconds == 0;
+    if (sets_zone_without_ttl && !state_has(state, FEATURE_ZONE_PROPERTY))
+        return tg_fail(&result->msg, TG_INVALID,
+                       "could not set the time zone of table %s by itself, because the upgrade is "
+                       "not finished; also set 'row_ttl.seconds' = '0'",
+                       table->name);
     return alter_columns(state, table, &command->change, result);
 }
 

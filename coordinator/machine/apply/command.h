@@ -256,6 +256,16 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(SINCE(3, UINT(table_id)), found_table) /* what `to` means, in case it is an archived time */ \
     F(SINCE(3, UINT(version_t)), found_version)
 
+/* UNDO_DDL takes back the CREATE TABLE or ALTER TABLE that made `version`; see undo_ddl.c. */
+#define COMMAND_UNDO_DDL_FIELDS(F)                                           \
+    F(INLINE(request_key), key)                                              \
+    F(CHARS(NAME_BYTES), db)                                                 \
+    F(CHARS(NAME_BYTES), table)                                              \
+    F(UINT(table_id), id)        /* that the table must have */              \
+    F(UINT(version_t), version)  /* 0 for CREATE TABLE */                    \
+    F(CHARS(LABEL_BYTES), label) /* that must be unused or aborted, or "" */ \
+    F(UINT(uint32_t), recycle_s) /* as in DROP_TABLE */
+
 /* CLEAN_BEGIN raises the table's horizon (see table_retention.h) toward what its properties or a
  * requested clean ask for, as far as holds and repairs allow. */
 #define COMMAND_CLEAN_BEGIN_FIELDS(F) \
@@ -381,7 +391,8 @@ RECORD_DECLARE(reachability, REACHABILITY_FIELDS);
     F(SINCE(3, RECORD(read_set)), reads)            /* TXN_COMMIT */                              \
     F(SINCE(5, BOOL), is_timeout)                   /* TXN_ABORT: the time for PREPARE is over */ \
     F(SINCE(5, BOOL), preempts) /* TXN_ABORT: only if the user may preempt it */                  \
-    F(SINCE(5, CHARS(INPUT_DIGEST_BYTES)), input_digest) /* TXN_PRECOMMIT, TXN_COMMIT */
+    F(SINCE(5, CHARS(INPUT_DIGEST_BYTES)), input_digest) /* TXN_PRECOMMIT, TXN_COMMIT */          \
+    F(SINCE(5, BOOL), has_client_reason)                 /* TXN_ABORT: see aborted_loads.h */
 
 /* TXN_VISIBLE records the replicas that have bound transactions, and publishes those that are not
  * published yet, in version order. That makes them visible, unless they already are. TXN_CONFIRM
@@ -678,6 +689,8 @@ RECORD_DECLARE(precommit_copy, PRECOMMIT_COPY_FIELDS);
         X(FRESHNESS_DECLARE, 37, freshness, apply_freshness_declare, 4)                            \
     BODY(restore, COMMAND_RESTORE_FIELDS, )                                                        \
         X(RESTORE, 110, restore, apply_restore, 1, STATEMENT(restore))                             \
+    BODY(undo_ddl, COMMAND_UNDO_DDL_FIELDS, )                                                      \
+        X(UNDO_DDL, 111, undo_ddl, apply_undo_ddl, 5, STATEMENT(undo_ddl))                         \
     BODY(clean_begin, COMMAND_CLEAN_BEGIN_FIELDS, )                                                \
         X(CLEAN_BEGIN, 85, clean_begin, apply_clean_begin, 1, FREES_SPACE)                         \
     BODY(index, COMMAND_INDEX_FIELDS, )                                                            \

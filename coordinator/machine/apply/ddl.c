@@ -12,6 +12,7 @@
 #include "coordinator/machine/apply/recycle_bin.h"
 #include "coordinator/machine/apply/txn_check.h"
 #include "coordinator/machine/apply/txn_transition.h"
+#include "coordinator/machine/apply/undo_ddl.h"
 #include "coordinator/machine/state/archive_table.h"
 #include "coordinator/machine/state/erasure.h"
 #include "coordinator/machine/state/replication.h"
@@ -382,6 +383,7 @@ int apply_alter_table(struct state *state, const struct command_alter_table *com
         err = change_dynamic(state, table, &command->dynamic, &result->msg);
     if (err != 0)
         return err;
+    table_note_redefined(state, table);
     change_retention(table, &command->retention);
     if (command->sets_export)
         table->is_unexported = command->is_unexported;

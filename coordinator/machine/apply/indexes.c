@@ -8,6 +8,7 @@
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/instants.h"
 #include "coordinator/machine/apply/txn_check.h"
+#include "coordinator/machine/apply/undo_ddl.h"
 
 static bool is_removed(const struct table *table, const struct command_index *command,
                        const struct index_def *index)
@@ -97,6 +98,7 @@ int apply_index_change(struct state *state, const struct command_index *command,
     snprintf(instant->label, sizeof instant->label, "%s", command->name);
     record_close(index_list_record, &table->indexes);
     table->indexes = indexes;
+    table_note_redefined(state, table);
     table_measure_definition(table);
     table->indexes.changed_us = result->time_us = instant->requested_us;
     if (command->change == INDEX_DROP) {

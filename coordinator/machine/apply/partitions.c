@@ -12,6 +12,7 @@
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/kept_partitions.h"
 #include "coordinator/machine/apply/txn_check.h"
+#include "coordinator/machine/apply/undo_ddl.h"
 #include "coordinator/machine/state/partitions.h"
 
 /* ---- Placement ---- */
@@ -372,6 +373,8 @@ int apply_partition_add(struct state *state, const struct command_partitions *co
         err = placement_check_partition(&placement, table, &result->msg);
     for (uint32_t i = 0; err == 0 && i < staged.count; i++)
         partition_create(state, table, &staged.list[i], &placement);
+    if (err == 0 && staged.count > 0 && !command->automatic)
+        table_note_redefined(state, table);
     result->repeated = err == 0 && staged.count == 0;
     partition_map_close(&staged);
     return err;

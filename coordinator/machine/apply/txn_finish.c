@@ -310,6 +310,8 @@ int apply_txn_abort(struct state *state, const struct command_finish *command,
     if (txn->has_expired_loads)
         note_expiry(state, txn);
     txn_set_aborted(state, txn, &command->key, command->reason);
+    if (command->has_client_reason)
+        aborted_loads_note(&state->aborted_loads, &state->catalog, txn);
     txn_report(txn, result);
     result->time_us = txn->visible_us;
     return 0;

@@ -259,7 +259,8 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(RECORD(kept_partitions)), kept)                                                   \
     F(ADDED(BOOL), is_unexported)                                                             \
     F(ADDED(RECORD(freshness)), freshness)                                                    \
-    F(ADDED(RECORD(lost_values)), lost_values)
+    F(ADDED(RECORD(lost_values)), lost_values)                                                \
+    F(ADDED(UINT(version_t)), redefined)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)                                         \

@@ -226,6 +226,9 @@ struct table {
     version_t forgotten_drop; /* last version that dropped a since removed partition; level 3 */
     version_t column_removed; /* last version that dropped or renamed a column; level 3 */
     version_t delayed;        /* last version that txn_note_delay marked */
+    /* 1 + the latest version when a statement last changed properties or indexes, or added a
+     * partition, all of which make no version; or 0. Level 5. */
+    version_t redefined;
     /* Last version that may have removed merge-on-write rows, other than by truncating or dropping
      * named partitions; level 3. */
     version_t deleted;

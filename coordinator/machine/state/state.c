@@ -34,6 +34,7 @@ void state_init(struct state *state)
 void state_close(struct state *state)
 {
     txn_table_close(&state->txns);
+    aborted_loads_close(&state->aborted_loads);
     catalog_close(&state->catalog);
     timeline_close(&state->timeline);
     record_close(users_record, &state->users);

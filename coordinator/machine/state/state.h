@@ -16,6 +16,7 @@
 #include "common/catalog/table_zones.h"
 #include "common/proto/feature.h"
 #include "common/proto/log_point.h"
+#include "coordinator/machine/state/aborted_loads.h"
 #include "coordinator/machine/state/age_map.h"
 #include "coordinator/machine/state/catalog.h"
 #include "coordinator/machine/state/clock_spans.h"
@@ -82,6 +83,7 @@ struct state {
     struct {
         uint64_t seq, elapsed_ms;
     } hash_request;
+    struct aborted_loads aborted_loads; /* local to this process; not in snapshots */
 };
 
 enum { STATE_GROWTH_MAX = 24 * 1024 * 1024 }; /* bytes of the largest table that can be created */

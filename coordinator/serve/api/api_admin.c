@@ -153,7 +153,7 @@ static void on_frontends(struct api_request *request, const struct rpc_reply *re
     struct buf result, json = BUF_INIT;
     struct json_writer out;
     struct tg_errmsg msg;
-    const int err = frontend_take_result(response, true, &result, &msg);
+    const int err = frontend_take_result(response, true, &result, NULL, &msg);
 
     if (err == 0) {
         json_writer_init(&out, &json, 0);

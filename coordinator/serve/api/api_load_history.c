@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Combines the load histories of the participants. Those that do not respond are named. */
+/* Combines the load histories of the participants, and this coordinator's list of aborted loads.
+ * Participants that do not respond are named. */
 #include "coordinator/serve/api/api_load_history.h"
 
 #include <stdlib.h>
@@ -206,29 +207,37 @@ static int newest_first(const void *a, const void *b)
     return (x < y) - (x > y);
 }
 
-static int add_errors(struct fan_out *fan_out, node_id node, struct slice header)
+static int add_listed(struct history_call *call, const struct load_error *list, uint32_t count)
 {
-    struct history_call *call = (struct history_call *)fan_out;
     const size_t size = sizeof(struct load_error);
     struct buf *errors = &call->errors;
-    struct msg_load_errors_reply reply;
-    int err = msg_load_errors_reply_decode(header, &reply);
+    int err = 0;
 
-    (void)node;
-    for (uint32_t i = 0; i < reply.count; i++) {
-        if (!matches(&call->filter, &reply.errors[i]))
+    for (uint32_t i = 0; i < count; i++) {
+        if (!matches(&call->filter, &list[i]))
             continue;
-        int refusal = authorize(call->request, &reply.errors[i]);
+        int refusal = authorize(call->request, &list[i]);
         if (refusal == 0)
-            buf_append(errors, &reply.errors[i], size);
+            buf_append(errors, &list[i], size);
         else if (refusal != TG_REFUSED)
             err = refusal;
     }
-    msg_load_errors_reply_close(&reply);
     if (errors->len > 0)
         qsort(errors->data, errors->len / size, size, newest_first);
     errors->len = MIN(errors->len, ERRORS_LISTED_MAX * size);
     return err != 0 ? err : errors->err;
+}
+
+static int add_errors(struct fan_out *fan_out, node_id node, struct slice header)
+{
+    struct msg_load_errors_reply reply;
+    int err = msg_load_errors_reply_decode(header, &reply);
+
+    (void)node;
+    if (err == 0)
+        err = add_listed((struct history_call *)fan_out, reply.errors, reply.count);
+    msg_load_errors_reply_close(&reply);
+    return err;
 }
 
 static void print_errors(const struct history_call *call, struct json_writer *out)
@@ -271,6 +280,14 @@ void api_load_errors(void *ctx, struct http_exchange *exchange, const struct htt
     http_query_text(&request->query, "table", filter->table, sizeof filter->table);
     filter->txn = http_query_uint(&request->query, "txn", 1, UINT64_MAX, 0);
     filter->time_us = http_query_uint(&request->query, "time_us", 1, UINT64_MAX, 0);
-    if (api_request_check_params(request))
+    if (!api_request_check_params(request))
+        return;
+    const struct aborted_loads *aborted = &frontend_state(request->frontend)->aborted_loads;
+    const int err = add_listed(&call, aborted->list, aborted->count);
+    if (err == 0) {
         start(&call);
+        return;
+    }
+    buf_close(&call.errors);
+    api_respond_failure(request, err, tg_strerror(err));
 }

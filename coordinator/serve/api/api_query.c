@@ -160,11 +160,23 @@ static void end_result(struct http_statement *s, uint64_t time_ms)
     }
 }
 
-static void respond_result(const struct http_statement *s, struct slice result, uint64_t time_ms)
+/* Adds the members for _undo_ddl to the object in `json`. Returns 0 or TG_NOMEM. */
+static int add_ddl_version(const struct ddl_version *made, struct buf *json)
+{
+    json->len -= strlen("}");
+    buf_printf(json, ",\"table_id\":%" PRIu64 ",\"table_version\":%" PRIu64 "}", made->table,
+               made->version);
+    return json->err;
+}
+
+static void respond_result(const struct http_statement *s, const struct sql_outcome *outcome,
+                           uint64_t time_ms)
 {
     struct buf json = BUF_INIT;
-    const int err = result_print(result, time_ms, QUERY_DATA_MAX, &json);
+    int err = result_print(outcome->result, time_ms, QUERY_DATA_MAX, &json);
 
+    if (err == 0 && outcome->made.table != 0)
+        err = add_ddl_version(&outcome->made, &json);
     if (err == 0)
         api_respond_data(s->request, buf_slice(&json));
     else
@@ -187,7 +199,7 @@ static void on_done(void *data, const struct sql_outcome *outcome)
     else if (outcome->write != NULL)
         respond_write(s->request, outcome->write, time_ms);
     else if (outcome->result.len > 0)
-        respond_result(s, outcome->result, time_ms);
+        respond_result(s, outcome, time_ms);
     else
         end_result(s, time_ms);
 }

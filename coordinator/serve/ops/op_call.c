@@ -238,7 +238,7 @@ void op_respond_record(struct op_call *call, record_type *type, const void *repl
 /* Takes ownership of data. */
 static void respond(struct op_call *call, struct buf *data, bool is_result)
 {
-    struct msg_query_reply reply = {.data = *data, .is_result = is_result};
+    struct msg_query_reply reply = {.data = *data, .is_result = is_result, .made = call->made};
     struct tg_errmsg msg;
 
     buf_init(data);

@@ -63,6 +63,7 @@ struct op_call {
     op_step *after_barrier, *after_apply;
     struct time_wait wait;
     const struct apply_result *applied; /* during after_apply */
+    struct ddl_version made;            /* for the response */
     op_work *work;                      /* this and the next two: see op_offload */
     op_step *after_work;
     struct tg_errmsg work_msg;

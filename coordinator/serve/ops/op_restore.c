@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* _restore (docs/guide/restore.md). */
+/* _restore (docs/guide/restore.md) and _undo_ddl. */
 #include <string.h>
 
 #include "coordinator/machine/state/read_point.h"
@@ -53,6 +53,38 @@ int op_restore(struct op_call *call, struct tg_errmsg *msg)
     memcpy(command.restore.db, call->db, sizeof call->db);
     memcpy(command.restore.table, call->table, sizeof call->table);
     call->list = list_restore;
+    op_propose(call, &command, NULL);
+    return 0;
+}
+
+static bool undoes_create(const struct op_call *call)
+{
+    return op_call_arg(call, "version")->number == 0;
+}
+
+static int list_undo(const struct op_call *call, struct result *out, struct tg_errmsg *msg)
+{
+    (void)msg;
+    result_text(out, undoes_create(call) ? "drop" : "restore");
+    return 0;
+}
+
+int op_undo_ddl(struct op_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = COMMAND_UNDO_DDL,
+                              .undo_ddl = {.key = call->key,
+                                           .id = op_call_arg(call, "table_id")->number,
+                                           .version = op_call_arg(call, "version")->number,
+                                           .recycle_s = call->context.recycle_bin_keep_s}};
+    const int err = op_authorize(call, undoes_create(call) ? PRIV_DROP : PRIV_ALTER, call->db,
+                                 call->table, msg);
+
+    if (err != 0)
+        return err;
+    memcpy(command.undo_ddl.db, call->db, sizeof call->db);
+    memcpy(command.undo_ddl.table, call->table, sizeof call->table);
+    memcpy(command.undo_ddl.label, op_call_arg(call, "label")->text, LABEL_BYTES);
+    call->list = list_undo;
     op_propose(call, &command, NULL);
     return 0;
 }

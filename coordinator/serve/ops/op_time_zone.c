@@ -144,7 +144,7 @@ static int check_cluster_zone(const struct state *state, const char *zone, struc
                 msg, TG_REFUSED,
                 "could not change the time zone: the TIMESTAMP values of table %s.%s would become "
                 "other instants; %slet it keep its zone with ALTER TABLE ... "
-                "SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '%s')",
+                "SET ('time_zone' = '%s')",
                 catalog_stored_database(&state->catalog, table->db)->name, table->name,
                 table->in_recycle_bin ? "PURGE it, which cannot be undone, or RECOVER it and " : "",
                 shown(state->time_zone));

@@ -70,6 +70,23 @@ static void wait_visible(struct op_call *call, txn_id txn)
     op_wait(call, is_publishing, OP_VISIBLE_WAIT_MS);
 }
 
+/* Takes the version from the statement's own result, because the table may have a later one already.
+ * A statement without an effect has no time. */
+static struct ddl_version find_ddl_version(const struct op_call *call,
+                                           const struct apply_result *result)
+{
+    const struct state *state = op_state(call);
+    const struct txn *txn = txn_table_find(&state->txns, result->txn);
+
+    if (!call->has_ddl || result->time_us == 0 || !state_has(state, FEATURE_UNDO_DDL))
+        return (struct ddl_version){0};
+    if (call->stmt.kind == STATEMENT_CREATE_TABLE)
+        return (struct ddl_version){result->table, 0};
+    if (call->stmt.kind == STATEMENT_ALTER_COLUMNS && txn != NULL)
+        return (struct ddl_version){result->table, txn_table_version(txn, result->table)};
+    return (struct ddl_version){0};
+}
+
 void op_applied(struct consensus_request *request, int err, const struct apply_result *result)
 {
     struct op_call *call = request->data;
@@ -77,6 +94,8 @@ void op_applied(struct consensus_request *request, int err, const struct apply_r
 
     op_end_growth(call);
     call->applied = result;
+    if (err == 0 && result->err == 0)
+        call->made = find_ddl_version(call, result);
     if (err == TG_TOO_LARGE)
         op_fail(call, err,
                 TG_ERRMSG("the definitions do not fit in one log entry; "

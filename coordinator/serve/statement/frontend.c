@@ -52,7 +52,7 @@ void frontend_next_key(struct frontend *frontend, uint64_t *hi, uint64_t *lo)
 }
 
 int frontend_take_result(const struct rpc_reply *response, bool checks, struct buf *result,
-                         struct tg_errmsg *msg)
+                         struct ddl_version *made, struct tg_errmsg *msg)
 {
     struct msg_query_reply reply;
     int err = response->err;
@@ -63,6 +63,8 @@ int frontend_take_result(const struct rpc_reply *response, bool checks, struct b
     err = msg_query_reply_decode(response->header, &reply);
     if (err == 0) {
         *result = reply.data;
+        if (made != NULL)
+            *made = reply.made;
         err = !reply.is_result ? TG_CORRUPT : checks ? result_check(buf_slice(result)) : 0;
     }
     return err == 0 ? 0

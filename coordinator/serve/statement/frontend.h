@@ -56,8 +56,8 @@ static inline const struct state *frontend_state(const struct frontend *frontend
 /* Generates a unique, nonzero idempotency key. */
 void frontend_next_key(struct frontend *frontend, uint64_t *hi, uint64_t *lo);
 /* Takes the result (common/operation/result.h) from the reply to a MSG_QUERY that wanted one. The caller
- * closes it, also after an error. Unless `checks`, it must also call result_check(). */
+ * closes it, also after an error. Unless `checks`, it must also call result_check(). `made` may be NULL. */
 int frontend_take_result(const struct rpc_reply *response, bool checks, struct buf *result,
-                         struct tg_errmsg *msg);
+                         struct ddl_version *made, struct tg_errmsg *msg);
 
 #endif

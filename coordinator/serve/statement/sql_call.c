@@ -163,11 +163,12 @@ static void ask_leader(struct sql_call *call, struct msg_query *request, rpc_don
                        done, call);
 }
 
-static struct buf take_result(struct sql_call *call, const struct rpc_reply *response, bool checks)
+static struct buf take_result(struct sql_call *call, const struct rpc_reply *response, bool checks,
+                              struct ddl_version *made)
 {
     struct tg_errmsg msg;
     struct buf result;
-    const int err = frontend_take_result(response, checks, &result, &msg);
+    const int err = frontend_take_result(response, checks, &result, made, &msg);
 
     if (err != 0)
         sql_fail_with(&call->ctx, err, &msg);
@@ -176,9 +177,10 @@ static struct buf take_result(struct sql_call *call, const struct rpc_reply *res
 
 static void on_leader_reply(void *data, const struct rpc_reply *response)
 {
-    struct buf result = take_result(data, response, true);
+    struct ddl_version made = {0};
+    struct buf result = take_result(data, response, true, &made);
 
-    finish(data, (struct sql_outcome){.result = buf_slice(&result)});
+    finish(data, (struct sql_outcome){.result = buf_slice(&result), .made = made});
     buf_close(&result);
 }
 
@@ -647,7 +649,7 @@ static void on_result_set(void *data, const struct rpc_reply *response)
 
     if (hold(call, response->header.len))
         call->result_sets[call->result_set_count++] =
-            take_result(call, response, false); /* a worker does */
+            take_result(call, response, false, NULL); /* a worker does */
     if (!finish_if_stopped(call))
         post(call, continue_select);
 }

@@ -15,6 +15,7 @@ struct sql_outcome {
     int cause;           /* of the message, or 0 */
     /* As in common/operation/result.h. Empty for SELECT, INSERT and DELETE. */
     struct slice result;
+    struct ddl_version made;
     const struct msg_sql_reply *write; /* of an INSERT or DELETE; else NULL */
     /* The session's, with what the statement has changed. NULL if it was canceled. */
     const struct sql_transaction *transaction;

@@ -1,0 +1,213 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`tidegate load` undoes its CREATE TABLE or ALTER TABLE after an abort (docs/guide/loading.md)."""
+
+import contextlib
+import itertools
+import json
+import os
+import subprocess
+
+import pytest
+
+import tide
+from export_history import DatabaseExport
+
+NUMBERS = itertools.count()
+WIDER = "k,v,extra\n2,-0.5,x\n"
+DAILY = "AUTO PARTITION BY RANGE (date_trunc(day, 'day')) ()"
+
+
+class Database:
+    def __init__(self, c, folder):
+        self.c, self.folder, self.name = c, folder, f"d{next(NUMBERS)}"
+
+    def sql(self, statement):
+        return self.c.sql(statement, self.name).get("data")
+
+    def create(self):
+        self.c.sql(f"CREATE DATABASE {self.name}")
+        return self
+
+    def definition(self):
+        return self.sql("SHOW CREATE TABLE t")[0][1]
+
+    def rows(self):
+        return self.c.scan("t", db=self.name)
+
+    def arguments(self, text, *flags):
+        path = self.folder / f"{next(NUMBERS)}.csv"
+        path.write_text(text)
+        return "load", f"{self.name}.t", str(path), "--url", self.c.address(), *flags
+
+    def load(self, text, *flags, status=0):
+        return tide.run("tidegate", *self.arguments(text, *flags), status=status)
+
+    def rejected(self, text, *flags):
+        return self.load(text, *flags, "--check", "SELECT * FROM t", status=1)
+
+    @contextlib.contextmanager
+    def rejected_later(self, text, *flags):
+        """Runs the block during a check that will fail. Yields a list that gets the output."""
+        arguments = self.arguments(text, *flags, "--check", "SELECT * FROM t")
+        output = []
+        with self.c.participants[0].hold("read.state_taken") as point:
+            process = subprocess.Popen(
+                [os.path.join(tide.BIN, "tidegate"), *arguments],
+                text=True,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+            )
+            point.wait_reached()
+            yield output
+        output.append(process.communicate(timeout=tide.DEADLINE_S)[0])
+        assert process.returncode == 1, output
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    lake = tmp_path_factory.mktemp("lake")
+    options = [f"export_folders={lake}"]
+    with tide.Cluster(1, 1, tide.WAIT_VISIBLE, options, failpoints=True, tls=False) as c:
+        c.lake = lake
+        yield c
+
+
+@pytest.fixture
+def db(shared, tmp_path):
+    return Database(shared, tmp_path)
+
+
+def test_rejected_file_does_not_decide_the_types(db):
+    output = db.rejected("id,price\n1,oops\n", "--create")
+    assert f"Dropped the new table {db.name}.t again. The new database {db.name} stays." in output
+    assert db.sql("SHOW TABLES") == []
+    assert "Dropped" in db.load('{"k":1}\n{"k":\n', "--create", "--format=json", status=1)
+    failed = db.c.status(f"/api/_load_errors?db={db.name}")["loads"]
+    assert [load["status"] for load in failed] == ["fail", "aborted"]
+    assert failed[1]["message"] == "check failed: SELECT * FROM t"
+    assert "Loaded 1 row" in db.load("id,price\n1,2.5\n", "--create")
+    assert "`price` decimal" in db.definition().lower()
+    db.sql("RECOVER TABLE t AS rejected")
+
+
+def test_rejected_file_does_not_widen_the_table(db):
+    db.load("k,v\n1,10\n", "--create")
+    before = db.definition()
+    output = db.rejected(WIDER, "--create", "--evolve")
+    assert f"Undid the ALTER TABLE of {db.name}.t by restoring version 1." in output
+    assert "the loads up to version 1 can no longer be reverted" in output
+    assert (db.definition(), db.rows()) == (before, [["1", "10"]])
+    # Only a statement of the command itself is undone.
+    assert "Undid" not in db.rejected("k,v\n2,20\n", "--create", "--evolve")
+    db.load(WIDER, "--evolve")
+    assert db.rows() == [["1", "10.0", "\\N"], ["2", "-0.5", "x"]]
+
+
+def test_partitions_of_the_aborted_load_do_not_prevent_it(db):
+    db.create().sql(f"CREATE TABLE t (day DATE NOT NULL, v INT) DUPLICATE KEY(day) {DAILY}")
+    db.load("day,v\n2026-01-01,1\n")
+    before = db.definition()
+    assert "Undid" in db.rejected("day,v\n2026-01-02,0.5\n", "--evolve")
+    assert db.definition() == before
+    db.load("day,v\n2026-01-02,2\n")
+    assert db.rows() == [["2026-01-01", "1"], ["2026-01-02", "2"]]
+
+
+@pytest.mark.parametrize("flag", ["--create", "--evolve"])
+@pytest.mark.parametrize(
+    "statement, reason",
+    [
+        ("INSERT INTO t (k) VALUES (7)", "table t has changed: its version is"),
+        ("ALTER TABLE t SET ('retention_versions' = '5')", "properties, indexes or partitions"),
+        ("CREATE INDEX i ON t (extra) USING INVERTED", "properties, indexes or partitions"),
+        ("ALTER TABLE t RENAME u", "table not found"),
+    ],
+)
+def test_change_by_another_client_stays(db, flag, statement, reason):
+    if flag == "--evolve":
+        db.load("k,v\n1,10\n", "--create")
+    with db.rejected_later(WIDER, flag) as output:
+        db.sql(statement)
+    assert reason in output[0] and " stay" in output[0]
+    ((table,),) = db.sql("SHOW TABLES")
+    assert "`extra`" in db.sql(f"SHOW CREATE TABLE {table}")[0][1]
+
+
+def test_partition_of_another_client_stays(db):
+    db.create().sql(f"CREATE TABLE t (day DATE NOT NULL, v INT) DUPLICATE KEY(day) {DAILY}")
+    with db.rejected_later("day,v\n2026-01-02,0.5\n", "--evolve") as output:
+        db.sql("ALTER TABLE t ADD PARTITION mine VALUES [('2030-01-01'), ('2030-01-02'))")
+    assert "the new columns and types of table" in output[0] and "mine" in db.definition()
+
+
+def test_load_job_keeps_the_table(db):
+    with db.rejected_later(WIDER, "--create") as output:
+        db.sql(
+            "CREATE ROUTINE LOAD feed ON t FROM KAFKA "
+            "('kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 'none')"
+        )
+    db.sql("STOP ROUTINE LOAD FOR feed")
+    assert "stays, with the columns of this input: job feed uses table t" in output[0]
+
+
+def test_later_attempt_keeps_the_table_before_its_first_load(db):
+    with db.rejected_later(WIDER, "--create", "--label=job") as output:
+        db.c.two_phase({"txn_operation": "abort", "label": "job"}, db=db.name)
+        db.c.two_phase({"txn_operation": "begin", "label": "job"}, db=db.name)
+    assert "stays, with the columns of this input: another transaction has label job" in output[0]
+    assert db.rows() == []
+
+
+def test_preempted_command_undoes_nothing(db):
+    """The later attempt has aborted the transaction, and has yet to begin its own."""
+    with db.rejected_later(WIDER, "--create", "--label=job") as output:
+        db.c.two_phase({"txn_operation": "preempt", "label": "job"}, db=db.name)
+    assert "a later attempt with label job may need the table" in output[0]
+    assert db.rows() == []
+
+
+def test_without_drop_priv(db):
+    db.create().sql("CREATE USER maker IDENTIFIED BY 'pw'")
+    db.sql(f"GRANT CREATE_PRIV, LOAD_PRIV, SELECT_PRIV ON {db.name}.* TO maker")
+    output = db.rejected(WIDER, "--create", "-u", "maker", "-p", "pw")
+    assert f"the new table {db.name}.t stays" in output and "DROP_PRIV" in output
+    assert db.rows() == []
+
+
+def test_lenient_load_notices_that_its_columns_were_taken_back(db):
+    db.load("k,v\n1,10\n", "--create")
+    db.sql("ALTER TABLE t ADD COLUMN extra STRING")
+    arguments = db.arguments("k,v,extra\n2,20,x\n", "--evolve", "--lenient")
+    with db.c.participants[0].hold("recv.mid_body") as point:
+        process = subprocess.Popen(
+            [os.path.join(tide.BIN, "tidegate"), *arguments], text=True, stderr=subprocess.PIPE
+        )
+        point.wait_reached()
+        db.sql("RESTORE TABLE t TO VERSION 1")
+    assert "was restored meanwhile" in process.communicate(timeout=tide.DEADLINE_S)[1]
+    assert db.rows() == [["1", "10"]]
+
+
+@pytest.mark.long
+@pytest.mark.parquet
+def test_export_of_the_database_follows(db):
+    export = DatabaseExport(db.c, db.name, "other").start()
+    export.wait(other=0)
+
+    def exported_version():
+        tables = json.loads(export.read_file("_tidegate/set.json"))["tables"]
+        return tables["t"]["snapshot_id"] if "t" in tables else None
+
+    def wait_exported(version):
+        tide.wait_until(f"the set has version {version}", lambda: exported_version() == version)
+
+    with db.rejected_later("k,v\n1,oops\n", "--create") as output:
+        wait_exported(0)
+    assert "Dropped" in output[0]
+    db.load("k,v\n1,10\n", "--create")
+    export.wait(other=0, t=10)
+    with db.rejected_later(WIDER, "--evolve") as output:
+        wait_exported(2)
+    assert "Undid" in output[0]
+    wait_exported(3)
+    export.wait(other=0, t=10)
