@@ -205,6 +205,36 @@ def test_rows_without_a_key_order(c, console):
     expect(page.locator(".rows td")).to_have_text(["100:00:00"])
 
 
+def test_current_rows_of_a_table(c, console):
+    c.load_ok("t", "".join(f"{k}\told\n" for k in range(150)))
+    c.load_ok("t", "149\tnew\n")
+    page = console(c, "#/tables/d/t")
+    click(page, "Current rows")
+    sees(page, "The first 100 rows in key order.")
+    expect(page.locator(".rows tbody tr")).to_have_count(100)
+    fits_a_phone(page)
+    enter(page, "Condition", "k > 148")
+    expect(page.locator(".rows td")).to_have_text(["149", "new"])
+
+    c.sql("CREATE USER loader IDENTIFIED BY 'pw'")
+    c.sql("GRANT LOAD_PRIV ON d.t TO loader")
+    sees(
+        console(c, "#/tables/d/t/rows", user="loader", password="pw"), "You may not read these rows"
+    )
+
+
+def test_load_that_a_check_rejected_is_listed(c, console, tmp_path):
+    (tmp_path / "bad.csv").write_text("k,v\n-1,a\n")
+    flags = "--label", "rejected", "--check", "SELECT * FROM t WHERE k < 0", "--url", c.address()
+    tide.run("tidegate", "load", "d.t", str(tmp_path / "bad.csv"), *flags, status=1)
+    page = console(c, "#/failed-loads")
+    sees(page, "Aborted")
+    click(page, "rejected")
+    sees(page, "Load rejected")
+    sees(page, "check failed: SELECT * FROM t WHERE k < 0")
+    expect(page.get_by_label("Bad rows")).to_have_count(0)
+
+
 def test_load_that_changed_a_value_is_listed(c, console):
     c.create_table("rounded", "k INT, v INT")
     c.load_ok("rounded", "1\t2.75\n", {"label": "lossy", "comment": "the nightly run"})
@@ -235,6 +265,9 @@ def test_values_are_exact_and_inert(c, console):
     click(page, "Rows")
     expect(page.locator(".rows td")).to_have_text(shown)
     expect(page.locator(".rows th")).to_have_text([*row, "<b>", "n"])
+    click(page, "Current rows")
+    sees(page, "Latest version")
+    expect(page.locator(".rows td")).to_have_text(shown)
     click(page, "Schema")
     expect(page.locator("pre")).to_contain_text(HOSTILE)
     click(page, "Failed loads")

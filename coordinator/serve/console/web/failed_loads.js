@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Recent loads that failed, filtered rows or changed values, and their bad rows.
+// Recent loads that failed, were rejected, filtered rows or changed values, and their bad rows.
 import { missingNotice } from "./charts.js";
 import { badge, card, empty, facts, footer, grid, h, heading, link, notice } from "./dom.js";
 import { count, exactTime, message, plural, time } from "./format.js";
@@ -10,11 +10,14 @@ import { pageHref } from "./url.js";
 
 const loadId = (load) => `${load.participant}-${load.time_us}`;
 const succeeded = (load) => load.status === "success" || load.status === "publish_timeout";
+/** Its client aborted the transaction and gave a reason, such as a failed check. */
+const isAborted = (load) => load.status === "aborted";
 const hasChanges = (load) => load.changed_values > 0 || load.unknown_fields > 0;
 
 function outcome(load) {
   if (succeeded(load) && load.filtered_rows === 0) return badge("warn", "Values changed");
   if (succeeded(load)) return badge("warn", "Rows filtered");
+  if (isAborted(load)) return badge("bad", "Aborted");
   return load.status === "unknown" ? badge("warn", "Unknown") : badge("bad", "Failed");
 }
 
@@ -71,7 +74,7 @@ async function details(view) {
   const result = await view.api.call(["_load_errors"], { time_us });
   const load = result.loads.find((load) => String(load.participant) === participant);
   if (!load) {
-    const hint = "Participants list only recent loads, and forget them on restart.";
+    const hint = "Nodes list only recent loads, and forget them on restart.";
     return [missingNotice(result), empty("This load is no longer listed", hint)];
   }
   const summary = facts({
@@ -79,18 +82,20 @@ async function details(view) {
     Time: exactTime(load.time_us),
     User: load.user,
     Transaction: load.txn > 0 && load.txn,
-    Participant: load.participant,
-    "Bad rows": `${count(load.filtered_rows)} of ${count(load.total_rows)}`,
+    Participant: load.participant > 0 && load.participant,
+    Rows: isAborted(load) && count(load.total_rows),
+    "Bad rows": !isAborted(load) && `${count(load.filtered_rows)} of ${count(load.total_rows)}`,
     "Changed values": load.changed_values > 0 && count(load.changed_values),
     "Values of unknown fields": load.unknown_fields > 0 && count(load.unknown_fields),
   });
   const tone = succeeded(load) ? "warn" : "bad";
   return [
     card(`Load ${load.label}`, [summary, notice(tone, explanation(load))], outcome(load)),
-    card(
-      "Bad rows",
-      view.panel(() => badRows(view.api, load)),
-    ),
+    !isAborted(load) &&
+      card(
+        "Bad rows",
+        view.panel(() => badRows(view.api, load)),
+      ),
   ];
 }
 
@@ -102,7 +107,7 @@ async function list(view) {
     result.loads.length === 0
       ? empty(
           "No recent failures",
-          "Loads that fail, filter rows or change values appear here.",
+          "Loads that fail, fail a check, filter rows or change values appear here.",
         )
       : pagedGrid(view, result.loads, { columns: COLUMNS, text }),
   ];

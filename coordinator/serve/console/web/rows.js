@@ -46,9 +46,10 @@ async function scan(api, { db, table }, params) {
 // Without the id, reads refuse a version that an earlier table of the name had too.
 const tableId = async (api, table) => (await scan(api, table, { limit: 1 })).tableId;
 
+/** The first rows of a version, or of the latest one if `version` is undefined. */
 export async function versionRows(view, table, version) {
   const { where } = view.params;
-  const table_id = await tableId(view.api, table);
+  const table_id = version === undefined ? undefined : await tableId(view.api, table);
   const params = { table_id, version, where, order: "key", limit: PAGE_ROWS + 1 };
   const { names, rows, truncated } = await scan(view.api, table, params).catch((error) => {
     // Not every table can be read in key order. Any other error occurs again.

@@ -1,13 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// One table: its sizes, and tabs for the timeline, the schema, partitions and replicas.
-import { badge, card, empty, facts, grid, h, heading, muted, tab } from "./dom.js";
+// One table: its sizes, and tabs for the timeline, the rows, the schema, partitions and replicas.
+import { badge, card, empty, facts, field, grid, h, heading, muted, tab } from "./dom.js";
 import { count, plural, sqlName } from "./format.js";
 import { filterField, pagedGrid } from "./list.js";
+import { versionRows } from "./rows.js";
 import { replicaBadge, storedSize } from "./tables.js";
 import { timelineTab } from "./timeline.js";
 import { pageHref } from "./url.js";
 
 const quotedName = ({ db, table }) => `${sqlName(db)}.${sqlName(table)}`;
+
+function rowsTab(view, table) {
+  const hint = { placeholder: "Condition, such as id > 100", size: 36 };
+  const condition = field("Condition", view.params.where, (where) => view.href({ where }), hint);
+  const render = () =>
+    versionRows(view, table).catch((error) => {
+      if (error.code === 403) return empty("You may not read these rows", error.message);
+      throw error;
+    });
+  return card("Latest version", h("div.rows", view.panel(render)), condition);
+}
 
 function schemaTab(view, table) {
   const columns = [
@@ -73,6 +85,7 @@ function replicasTab(view, table) {
 
 const TABS = [
   { name: "timeline", title: "Timeline", render: timelineTab },
+  { name: "rows", title: "Current rows", render: rowsTab },
   { name: "schema", title: "Schema", render: schemaTab },
   { name: "partitions", title: "Partitions", render: partitionsTab },
   { name: "replicas", title: "Replicas", render: replicasTab, admin: true },
