@@ -910,6 +910,7 @@ int row_converter_finish(struct row_converter *converter, const struct field_row
     if (err < 0 || (err = row_changes_report(c, rows)) != 0 ||
         (err = row_exact_check_header(c, rows->header)) != 0)
         return err;
+    row_exact_check_unused(c, rows);
     c->tally->log->frames = c->tally->log->frame = rows->frames;
     load_losses_add(&c->tally->losses, c->mapping, rows);
     *batch = (struct row_batch){.columns = c->columns,

@@ -82,6 +82,38 @@ bool row_exact_check_changes(struct row_converter *c, const struct field_rows *r
     return any;
 }
 
+/* ---- Fields that nothing takes ---- */
+
+/* Whether some row has a value in the field. Only in CSV does an empty text stand for no value. */
+static bool has_value(const struct row_converter *c, const struct field_rows *rows, uint32_t field)
+{
+    for (uint32_t i = 0; i < rows->literal_count; i++)
+        if (rows->literals[i].field == field)
+            return true;
+    for (uint32_t r = 0; r < rows->rows; r++) {
+        const struct slice text = field_text(c, rows, r, (int)field);
+
+        if (text.len > 0 ? !slice_equal_str(text, "\\N") : c->options->format != LOAD_CSV)
+            return true;
+    }
+    return false;
+}
+
+void row_exact_check_unused(struct row_converter *c, const struct field_rows *rows)
+{
+    struct tg_errmsg reason;
+
+    for (uint32_t i = 0; i < MIN(c->mapping->field_count, rows->columns); i++) {
+        const struct row_field *field = &c->mapping->fields[i];
+
+        if (field->must_be_empty && has_value(c, rows, i)) {
+            load_options_refuse_field(c->options, slice_str(field->name), &reason);
+            tg_fail(&c->tally->log->fatal, TG_DATA_QUALITY, "%s", reason.text);
+            return;
+        }
+    }
+}
+
 /* ---- The header of CSV ---- */
 
 /* Whether the file's name at position `at` shows that the field would go to the wrong column. The header

@@ -2,7 +2,7 @@
 /* What an exact load refuses (docs/guide/loading.md#exact-loads). Private to row_converter.c.
  *
  * An exact load makes a bad row of whatever another load would count in its conversion_report. The readers
- * refuse unknown fields themselves, and row_mapping.c refuses those that the load lists but does not use. */
+ * refuse unknown fields themselves, and row_mapping.c marks those that the load lists but does not use. */
 #ifndef TG_FORMATS_CONVERT_ROW_EXACT_H
 #define TG_FORMATS_CONVERT_ROW_EXACT_H
 
@@ -17,6 +17,8 @@ void row_exact_accept_markers(struct row_converter *c, const struct field_rows *
                               uint32_t index);
 /* Drops the rows with a value that their reader has changed. Returns whether there were any. */
 bool row_exact_check_changes(struct row_converter *c, const struct field_rows *rows);
+/* Fails the load through error_log.fatal if a field with row_field.must_be_empty has a value. */
+void row_exact_check_unused(struct row_converter *c, const struct field_rows *rows);
 /* Fails the load through error_log.fatal if field_rows.header shows that values would go to the wrong
  * columns. Returns 0 or TG_NOMEM. */
 int row_exact_check_header(struct row_converter *c, struct slice line);

@@ -436,19 +436,21 @@ static int fill_ttl(const struct schema *schema, uint64_t now_us, struct row_map
     return err;
 }
 
-/* Connectors list all fields of their source, so a name that is no column may be one that the table lacks. */
+/* Connectors list all fields of their source, so a name that is no column may be one that the table lacks.
+ * A job that reads messages is refused at once. Any other load fails at the field's first value. */
 static int check_fields_are_used(const struct schema *schema, const struct load_options *options,
-                                 const struct row_mapping *mapping, struct tg_errmsg *msg)
+                                 struct row_mapping *mapping, struct tg_errmsg *msg)
 {
     struct tg_errmsg reason;
 
     for (uint32_t i = 0; i < mapping->field_count - mapping->marks_copies; i++) {
-        const struct row_field *field = &mapping->fields[i];
+        struct row_field *field = &mapping->fields[i];
         const bool is_used = field->target >= 0 || field->input != NULL || field->is_sign ||
                              strcmp(field->name, DEBEZIUM_DELETED) == 0 ||
                              schema_find(schema, field->name, strlen(field->name)) >= 0;
 
-        if (is_used)
+        field->must_be_empty = !is_used;
+        if (is_used || !options->framed)
             continue;
         load_options_refuse_field(options, slice_str(field->name), &reason);
         return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "%.400s", reason.text);

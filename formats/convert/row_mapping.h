@@ -18,6 +18,7 @@ struct row_field {
     char name[NAME_BYTES]; /* as listed; matched against JSON keys */
     int target;            /* index of the stored column; -1 if the field is not stored */
     bool is_sign;
+    bool must_be_empty;     /* an exact load lists it, but nothing takes its values */
     enum message_part part; /* of an extra field of framed input */
     struct expr *input;     /* set if an expression reads the text */
     uint32_t mentions;      /* how often expressions copy it, or may take it as a number */

@@ -170,6 +170,21 @@ def test_no_field_is_dropped(c):
     c.load_ok(create(c, "v STRUCT<a:INT>"), lines({"k": 1, "v": {"a": 1, "b": 2}}), headers)
 
 
+def test_listed_field_without_values_needs_no_column(c):
+    table, listed = create(c, "v INT"), EXACT | {"columns": "k,coupon"}
+    for headers, encode, values in [
+        ({}, lambda v: f"1\t\\N\n2\t\n3\t{v or ''}\n", ["a", " "]),
+        (JSON, lambda v: lines({"k": 1}, {"k": 2, "coupon": v}), ["a", "", "\\N", False]),
+        (ARROW, lambda v: stream({"k": [1, 2], "coupon": [None, v]}), ["a", "", "\\N", 0]),
+    ]:
+        c.load_ok(table, encode(None), listed | headers)
+        for value in values:
+            message = refusal(c, table, encode(value), listed | headers | {"max_filter_ratio": "1"})
+            assert "no column takes the field 'coupon'" in message
+    rows = ("1" + " " * 200 + "\t\n") * 20_000  # in several chunks, which threads parse
+    assert "'coupon'" in refusal(c, table, rows + "2\ta\n" + rows, listed)
+
+
 def test_names_of_a_csv_header_must_fit(c):
     table = create(c, "a INT, b INT")
     headers = EXACT | {"format": "csv_with_names", "column_separator": ",", "enclose": '"'}
