@@ -249,6 +249,21 @@ static int find_scalar(const struct arrow_field *f, uint64_t row, char scratch[S
 
 enum style { STYLE_PLAIN, STYLE_JSON, STYLE_KEY, STYLE_BINARY };
 
+/* Prints a UUID in lower case with four hyphens. */
+static struct slice print_uuid(const uint8_t *bytes, char to[ARROW_UUID_TEXT_BYTES])
+{
+    static const char digits[] = "0123456789abcdef";
+    size_t len = 0;
+
+    for (size_t i = 0; i < ARROW_UUID_BYTES; i++) {
+        if (i == 4 || i == 6 || i == 8 || i == 10)
+            to[len++] = '-';
+        to[len++] = digits[bytes[i] >> 4];
+        to[len++] = digits[bytes[i] & 15];
+    }
+    return slice_of(to, len);
+}
+
 static int put_scalar(const struct arrow_field *f, uint64_t row, enum style style, struct buf *out)
 {
     enum arrow_kind kind = f->value_type.kind;
@@ -266,6 +281,8 @@ static int put_scalar(const struct arrow_field *f, uint64_t row, enum style styl
         binary_append_text(text, out);
         return 0;
     }
+    if (f->value_type.is_uuid)
+        text = print_uuid(text.data, scratch);
     if (style == STYLE_JSON && kind == ARROW_BOOL)
         buf_append_str(out, text.data[0] == '1' ? "true" : "false");
     else if (style == STYLE_PLAIN || /* inf and nan end in a letter */
@@ -588,7 +605,8 @@ static bool has_same_form(const struct arrow_type *from, struct column_type to)
     case ARROW_BYTES:
     case ARROW_FIXED_BYTES:
     case ARROW_VIEW:
-        return to.kind == TYPE_CHAR || to.kind == TYPE_VARCHAR || to.kind == TYPE_STRING;
+        return !from->is_uuid &&
+               (to.kind == TYPE_CHAR || to.kind == TYPE_VARCHAR || to.kind == TYPE_STRING);
     default:
         return false;
     }

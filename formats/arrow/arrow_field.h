@@ -8,6 +8,8 @@
 
 enum {
     ARROW_SCALE_MAX = 76,
+    ARROW_UUID_BYTES = 16,
+    ARROW_UUID_TEXT_BYTES = 36,
     ARROW_TEXT_BYTES_MAX = 32 * 1024 * 1024,
     ARROW_PAIR_BYTES = 16 /* of the structs Buffer and FieldNode */
 };
@@ -44,6 +46,7 @@ struct arrow_type {
     int32_t scale;     /* fractional digits of a number, or of seconds */
     uint8_t precision; /* of a decimal; 0 for an integer */
     bool is_binary;
+    bool is_uuid; /* 16 fixed bytes, which only a binary column gets as such */
     bool is_unsigned;
     bool is_utc; /* a timestamp with a time zone */
     /* Dates and timestamps, as their writer's metadata describes them. */

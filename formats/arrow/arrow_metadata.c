@@ -74,11 +74,21 @@ static struct arrow_field *find_column(struct arrow_field *fields, uint32_t coun
 
 /* ---- Types that are stored as others ---- */
 
+static struct slice extension_name(struct flat_table field)
+{
+    return find(field, FIELD_METADATA, FIELD_PAIRS_MAX, "ARROW:extension:name");
+}
+
+bool arrow_metadata_is_uuid(struct flat_table field)
+{
+    return slice_equal_str(extension_name(field), "arrow.uuid");
+}
+
 const char *arrow_metadata_unsupported(struct flat_table field)
 {
     static const char *const names[] = {"pandas.period", "arrow.parquet.variant",
                                         "parquet.variant"};
-    const struct slice name = find(field, FIELD_METADATA, FIELD_PAIRS_MAX, "ARROW:extension:name");
+    const struct slice name = extension_name(field);
 
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         if (slice_equal_str(name, names[i]))

@@ -35,5 +35,7 @@ int arrow_metadata_read(struct arrow_metadata *metadata, struct flat_table schem
 void arrow_metadata_close(struct arrow_metadata *metadata);
 /* The extension type of a Field table if its storage would be a wrong value, or NULL. */
 const char *arrow_metadata_unsupported(struct flat_table field);
+/* Whether a Field table has the extension type arrow.uuid. */
+bool arrow_metadata_is_uuid(struct flat_table field);
 
 #endif

@@ -162,6 +162,8 @@ static int read_type(struct flat_table t, struct arrow_field *f, struct tg_errms
         return malformed(msg, "type");
     if (f->type.kind == ARROW_FLOAT && f->type.width == 0)
         return unsupported(msg, "float16");
+    f->type.is_uuid = f->type.kind == ARROW_FIXED_BYTES && f->type.width == ARROW_UUID_BYTES &&
+                      encoding.at == 0 && arrow_metadata_is_uuid(t);
     f->value_type = f->type;
     if (encoding.at == 0)
         return 0;

@@ -372,6 +372,7 @@ static Status read_file(std::shared_ptr<arrow::io::RandomAccessFile> input, Sink
         std::clamp<int64_t>(REPEATED_BYTES / repeated_row_bytes, REPEATED_ROWS_MIN, BATCH_ROWS);
     rows.set_batch_size(std::clamp<int64_t>(BATCH_BYTES / row_bytes, 1, most_rows));
     rows.set_pre_buffer(false);
+    rows.set_arrow_extensions_enabled(true); /* or a UUID could not be told from other bytes */
     rows.set_coerce_int96_timestamp_unit(arrow::TimeUnit::MICRO); /* nanoseconds end in 2262 */
     ARROW_ASSIGN_OR_RAISE(auto reader, builder.properties(rows)->Build());
     for (auto &node : reader->manifest().schema_fields)
