@@ -141,6 +141,7 @@ static const char *flag_of_other_form(const struct load_flags *f)
                  {"if-unchanged", o->if_unchanged},
                  {"evolve", o->evolve},
                  {"key", o->key != NULL},
+                 {"partition-by", o->partition_by != NULL},
                  {"dry-run", o->dry_run},
                  {"strict", o->strict},
                  {"lenient", o->lenient},
@@ -244,6 +245,8 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
         if (strcmp(f->first_line, first_lines[i]) == 0)
             survey->first_line = (enum first_line)i;
     survey->own_columns = f->columns != NULL;
+    survey->evolves = f->files.evolve;
+    survey->has_key = f->files.key != NULL;
     survey->skips_bad_rows = f->filter_ratio != NULL && strtod(f->filter_ratio, NULL) > 0;
     f->files.is_partial = find_header(&f->headers, "unique_key_update_mode") >= 0
                               ? header_has(&f->headers, "unique_key_update_mode", "UPDATE_")
@@ -291,6 +294,8 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
         return cli_usage_error(usage, "--evolve excludes --columns and --ignore-unknown");
     if (f->files.create ? f->columns != NULL : f->files.key != NULL)
         return cli_usage_error(usage, "--create is required with --key, and excludes --columns");
+    if (f->files.partition_by != NULL && !f->files.create)
+        return cli_usage_error(usage, "--create is required with --partition-by");
     if (f->files.label != NULL && !txn_label_is_valid(f->files.label))
         return cli_usage_error(usage,
                                "--label must be 1 to 128 letters, digits, '-', '_', ':' or '+'");
@@ -423,7 +428,8 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
                                "--where filters only the input, so --overwrite would also remove "
                                "the table's rows that do not match; DELETE the rows to replace and "
                                "load without --overwrite, or, if the table has partitions, list "
-                               "those to replace in --partitions");
+                               "those to replace in --partitions. A new table gets daily "
+                               "partitions with --create --partition-by COLUMN");
     cli_header(&lines, "columns", f->columns);
     cli_header(&lines, "where", f->where);
     cli_header(&lines, "partitions", f->partitions);
@@ -465,6 +471,8 @@ int cli_load(int argc, char **argv)
         {"evolve", 0, CLI_BOOL, &o->evolve, 0, NULL,
          "first add columns and fields, and widen types"},
         {"key", 0, CLI_TEXT, &o->key, 0, "A,B", "with --create: make it a UNIQUE table"},
+        {"partition-by", 0, CLI_TEXT, &o->partition_by, 0, "COLUMN",
+         "with --create: one partition for each day of this date or time"},
         {"dry-run", 'n', CLI_BOOL, &o->dry_run, 0, NULL, "only print what was detected"},
         {"label", 'l', CLI_TEXT, &o->label, 0, "TEXT",
          "label (default: derived from the files; random for a pipe)"},

@@ -223,6 +223,23 @@ static int prepare_evolution(struct file_load *job)
     return err;
 }
 
+static int check_partitions(struct file_load *job)
+{
+    const char *field = job->options->partition_by;
+    struct destination *d = &job->destination;
+    struct buf definition = BUF_INIT;
+    int err = field != NULL ? destination_show_create(d, &definition) : 0;
+
+    if (err == 0 && field != NULL &&
+        !column_list_has_daily_partitions(&job->columns, field, buf_cstr(&definition)))
+        err = tg_fail(&d->msg, TG_INVALID,
+                      "table %s.%s exists, and has no automatic daily partitions by %s; omit "
+                      "--partition-by, or load into a new table",
+                      d->db, d->table, field);
+    buf_close(&definition);
+    return err;
+}
+
 static int prepare_existing_table(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
@@ -233,9 +250,12 @@ static int prepare_existing_table(struct file_load *job)
                        "table %s.%s exists, and %s is not its UNIQUE key; omit --key, or load into "
                        "a new table",
                        d->db, d->table, options->key);
+    int err = check_partitions(job);
+    if (err != 0)
+        return err;
     if (options->create && !options->quiet)
         printf("Table %s.%s exists, so its columns are used.\n", d->db, d->table);
-    int err = destination_definition(d, job->table_zone, job->table_exact, &job->columns.reordered);
+    err = destination_definition(d, job->table_zone, job->table_exact, &job->columns.reordered);
     if (options->zone != NULL) /* otherwise the table's; in another zone, rows could expire early */
         job->table_zone[0] = '\0';
     return err == 0 && options->evolve ? prepare_evolution(job) : err;
@@ -255,6 +275,33 @@ static void keep_grouped_numbers(struct column_list *columns)
                     "dots may separate thousands; to load numbers, create the table and convert "
                     "them with --columns\n",
                     columns->names[i]);
+}
+
+/* With --evolve, a later load can add a column once its values show a type. */
+static void leave_out_empty_columns(struct file_load *job, const struct table_layout *layout)
+{
+    if (!job->options->evolve)
+        return;
+    column_list_leave_out_empty(&job->columns, job->evolution.count, layout);
+    for (uint32_t i = 0; i < job->columns.count; i++)
+        if (job->columns.is_left_out[i])
+            fprintf(stderr,
+                    "notice: column %s has no values, so it is left out until a load has some\n",
+                    job->columns.names[i]);
+}
+
+/* The days of a file with local times may begin at another hour. */
+static void warn_of_utc_days(const struct file_load *job)
+{
+    const char *field = job->options->partition_by;
+    const int column =
+        field != NULL ? column_list_match(&job->columns, slice_str(field), NULL) : -1;
+
+    if (column >= 0 && type_guess_is_instant(&job->columns.types[column]))
+        fprintf(stderr,
+                "warning: column %s has instants, so each partition is a day of UTC; to replace "
+                "the days of another zone, partition by a column of dates\n",
+                field);
 }
 
 /* `zone` is that of the load if the user gave none. */
@@ -286,6 +333,7 @@ static void print_properties(struct file_load *job, struct buf *statement)
 static int create_table(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
+    const struct table_layout layout = {options->key, options->partition_by};
     struct tg_errmsg *msg = &job->destination.msg;
     struct buf statement = BUF_INIT;
 
@@ -295,13 +343,15 @@ static int create_table(struct file_load *job)
                        "with --key",
                        options->db, options->table);
     keep_grouped_numbers(&job->columns);
+    leave_out_empty_columns(job, &layout);
+    warn_of_utc_days(job);
     warn_of_nested_instants(job, "UTC");
     buf_append_str(&statement, "CREATE TABLE ");
     ascii_backquote(options->db, &statement);
     buf_append_u8(&statement, '.');
     ascii_backquote(options->table, &statement);
     int err =
-        column_list_print_definition(&job->columns, options->key, options->strict, &statement, msg);
+        column_list_print_definition(&job->columns, &layout, options->strict, &statement, msg);
     print_properties(job, &statement);
     const char *text = buf_cstr(&statement);
     TG_CHECK_MEMORY(text != NULL);
@@ -420,6 +470,7 @@ static int alter_table(struct file_load *job)
     struct buf statement = BUF_INIT;
 
     keep_grouped_numbers(&job->columns);
+    leave_out_empty_columns(job, &(struct table_layout){0});
     warn_of_nested_instants(job, "the table's zone");
     buf_append_str(&statement, "ALTER TABLE ");
     ascii_backquote(d->db, &statement);

@@ -16,7 +16,8 @@ struct load_files_options {
     const char *headers; /* added to each load */
     const char *comment; /* the user's, or NULL; it is not in `headers` */
     const char *zone;    /* NULL for that of the table, or else the cluster's */
-    const char *key;     /* as for column_list_print_definition */
+    const char *key;     /* this and the next are as in struct table_layout */
+    const char *partition_by;
     struct survey_options survey;
     struct string_list checks; /* queries that must return no row before the commit */
     bool if_unchanged; /* with `checks`: the table must not change between them and the commit */

@@ -184,6 +184,23 @@ bool column_list_has_key(const struct column_list *list, const char *key)
            memchr(is_key, 0, list->unique_keys) == NULL;
 }
 
+void column_list_leave_out_empty(struct column_list *list, uint32_t first,
+                                 const struct table_layout *layout)
+{
+    uint32_t order[COLUMNS_MAX];
+    bool is_named[COLUMNS_MAX] = {false};
+    const int day = layout->partition_by != NULL
+                        ? column_list_match(list, slice_str(layout->partition_by), NULL)
+                        : -1;
+
+    (void)read_key(list, layout->key, order, is_named, NULL); /* the definition reports errors */
+    if (day >= 0)
+        is_named[day] = true;
+    for (uint32_t i = first; i < list->count; i++)
+        list->is_left_out[i] =
+            list->types[i].values == 0 && !is_named[i] && !list->is_positional[i];
+}
+
 /* Whether the name is "id", or ends in it as order_id and orderId do. */
 static bool is_named_id(const char *name)
 {
@@ -200,12 +217,10 @@ static bool is_named_id(const char *name)
 static bool may_need_fraction(const struct column_list *list, uint32_t index,
                               struct column_type type)
 {
-    const struct type_guess *guess = &list->types[index];
-
-    if (guess->declared.kind != 0 || !type_is_exact_number(type))
+    if (!type_is_exact_number(type))
         return false;
-    return type.kind == TYPE_DECIMAL ||
-           (guess->values < INTEGER_KEY_VALUES_MIN && !is_named_id(list->names[index]));
+    return type.scale > 0 ||
+           (list->types[index].values < INTEGER_KEY_VALUES_MIN && !is_named_id(list->names[index]));
 }
 
 /* The first column that keeps its type as a key, apart from STRING becoming VARCHAR. Returns list->count if
@@ -215,13 +230,24 @@ static uint32_t sort_column(const struct column_list *list, bool keep_markers)
     for (uint32_t i = 0; i < list->count; i++) {
         struct column_type value, key;
 
-        if (type_guess_choose(&list->types[i], ROLE_VALUE, keep_markers, &value, NULL) != 0 ||
+        if (list->is_left_out[i] ||
+            type_guess_choose(&list->types[i], ROLE_VALUE, keep_markers, &value, NULL) != 0 ||
             type_guess_choose(&list->types[i], ROLE_SORT_KEY, keep_markers, &key, NULL) != 0)
             continue;
         if (key.kind == value.kind || value.kind == TYPE_STRING)
             return may_need_fraction(list, i, key) ? list->count : i;
     }
     return list->count;
+}
+
+bool column_list_needs_more_values(const struct column_list *list, uint32_t column)
+{
+    const struct column_type type = list->types[column].declared;
+
+    for (uint32_t i = 0; i < column; i++)
+        if (list->types[i].values > 0 && type_can_be_key(list->types[i].declared))
+            return false; /* sort_column ends there */
+    return type.scale == 0 && may_need_fraction(list, column, type);
 }
 
 static void print_comment(const char *text, struct buf *out)
@@ -245,7 +271,8 @@ void column_print_timestamp(unsigned scale, struct buf *out)
 bool column_list_has_instants(const struct column_list *list)
 {
     for (uint32_t i = 0; i < list->count; i++)
-        if (type_guess_is_instant(&list->types[i]) || list->types[i].has_nested_instants)
+        if (!list->is_left_out[i] &&
+            (type_guess_is_instant(&list->types[i]) || list->types[i].has_nested_instants))
             return true;
     return false;
 }
@@ -260,7 +287,7 @@ int column_list_print_column(const struct column_list *list, uint32_t column, en
         return err;
     ascii_backquote(list->names[column], out);
     buf_append_u8(out, ' ');
-    if (type_is_nested(type))
+    if (type_is_nested(type) || list->types[column].is_declared_uuid)
         buf_append_str(out, list->declared[column]);
     else if (type.kind == TYPE_DATETIME && type_guess_is_instant(&list->types[column]))
         column_print_timestamp(type.scale, out);
@@ -271,13 +298,88 @@ int column_list_print_column(const struct column_list *list, uint32_t column, en
     return 0;
 }
 
-int column_list_print_definition(const struct column_list *list, const char *key, bool keep_markers,
-                                 struct buf *out, struct tg_errmsg *msg)
+static void print_daily_partitions(const char *column, struct buf *out)
 {
+    buf_append_str(out, "\nAUTO PARTITION BY RANGE(date_trunc(");
+    ascii_backquote(column, out);
+    buf_append_str(out, ", 'day'))");
+}
+
+bool column_list_has_daily_partitions(const struct column_list *list, const char *field,
+                                      const char *definition)
+{
+    const int column = column_list_match(list, slice_str(field), NULL);
+    struct buf clause = BUF_INIT;
+
+    if (column < 0)
+        return false;
+    print_daily_partitions(list->names[column], &clause);
+    TG_CHECK_MEMORY(buf_cstr(&clause) != NULL);
+    const bool has_clause = strstr(definition, buf_cstr(&clause)) != NULL;
+    buf_close(&clause);
+    return has_clause;
+}
+
+/* Returns the index of the partition column, or list->count if the layout has none. `is_key` marks the
+ * columns of its UNIQUE key. */
+static int find_partition_column(const struct column_list *list, const struct table_layout *layout,
+                                 const bool *is_key, bool keep_markers, struct tg_errmsg *msg)
+{
+    const char *name = layout->partition_by;
+    const enum column_role role = layout->key != NULL ? ROLE_UNIQUE_KEY : ROLE_VALUE;
+    struct column_type type;
+
+    if (name == NULL)
+        return (int)list->count;
+    const int column = column_list_match(list, slice_str(name), NULL);
+    if (column < 0)
+        return tg_fail(msg, TG_INVALID, "partition column \"%s\" is not in the input", name);
+    if (layout->key != NULL && !is_key[column])
+        return tg_fail(msg, TG_INVALID,
+                       "partition column \"%s\" is not part of the key, so a key could have a row "
+                       "in each day; add it to --key, or omit one of the two flags",
+                       name);
+    if (type_guess_choose(&list->types[column], role, keep_markers, &type, NULL) != 0 ||
+        (type.kind != TYPE_DATE && type.kind != TYPE_DATETIME))
+        return tg_fail(msg, TG_INVALID,
+                       "partition column \"%s\" needs a date or a time in each row, written alike, "
+                       "as in 2026-01-31; correct the input, or name another column",
+                       name);
+    return column;
+}
+
+/* Appends the indexes of the other columns of the table to those of its `keys`. Returns their total. */
+static uint32_t order_columns(const struct column_list *list, const bool *is_key, uint32_t keys,
+                              uint32_t *order)
+{
+    uint32_t count = keys;
+
+    for (uint32_t i = 0; i < list->count; i++)
+        if (!is_key[i] && !list->is_left_out[i])
+            order[count++] = i;
+    return count;
+}
+
+/* Appends the table's comment if a file without a header cannot be loaded by position. */
+static void print_reordering(const uint32_t *order, uint32_t count, struct buf *out)
+{
+    bool is_sorted = true;
+
+    for (uint32_t i = 1; i < count; i++)
+        is_sorted &= order[i - 1] < order[i];
+    if (!is_sorted)
+        print_comment(COLUMN_LIST_REORDERED "moved the key to the front", out);
+    else if (order[count - 1] >= count)
+        print_comment(COLUMN_LIST_REORDERED "left out columns without values", out);
+}
+
+int column_list_print_definition(const struct column_list *list, const struct table_layout *layout,
+                                 bool keep_markers, struct buf *out, struct tg_errmsg *msg)
+{
+    const char *key = layout->key;
     const enum column_role key_role = key != NULL ? ROLE_UNIQUE_KEY : ROLE_SORT_KEY;
     uint32_t order[COLUMNS_MAX] = {0}; /* key columns must come first */
     bool is_key[COLUMNS_MAX] = {false};
-    bool reordered = false;
 
     if (list->count == 0)
         return tg_fail(msg, TG_INVALID,
@@ -285,12 +387,17 @@ int column_list_print_definition(const struct column_list *list, const char *key
     int keys = read_key(list, key, order, is_key, msg);
     if (keys < 0)
         return keys;
+    const int day = find_partition_column(list, layout, is_key, keep_markers, msg);
+    if (day < 0)
+        return day;
     if (key == NULL && (order[0] = sort_column(list, keep_markers)) < list->count)
         is_key[order[keys++]] = true;
-    for (uint32_t i = 0, next = (uint32_t)keys; i < list->count; i++)
-        if (!is_key[i])
-            order[next++] = i;
-    for (uint32_t i = 0; i < list->count; i++) {
+    const uint32_t count = order_columns(list, is_key, (uint32_t)keys, order);
+    if (count == 0)
+        return tg_fail(msg, TG_INVALID,
+                       "no column has a value, so their types are unknown; begin with an input "
+                       "that has values, or use CREATE TABLE");
+    for (uint32_t i = 0; i < count; i++) {
         const uint32_t column = order[i];
 
         buf_append_str(out, i == 0 ? " (\n    " : ",\n    ");
@@ -299,7 +406,8 @@ int column_list_print_definition(const struct column_list *list, const char *key
             return tg_wrap(msg, TG_INVALID,
                            "column \"%s\" needs a type that you choose with CREATE TABLE",
                            list->names[column]);
-        reordered |= column != i;
+        if (column == (uint32_t)day) /* no partition takes NULL */
+            buf_append_str(out, " NOT NULL");
     }
     buf_printf(out, "\n) %s KEY(", key != NULL ? "UNIQUE" : "DUPLICATE");
     for (int i = 0; i < keys; i++) {
@@ -307,8 +415,11 @@ int column_list_print_definition(const struct column_list *list, const char *key
         ascii_backquote(list->names[order[i]], out);
     }
     buf_append_u8(out, ')');
-    if (reordered)
-        print_comment(COLUMN_LIST_REORDERED, out);
+    print_reordering(order, count, out);
+    if (layout->partition_by != NULL) {
+        print_daily_partitions(list->names[day], out);
+        buf_append_str(out, " ()");
+    }
     buf_append_str(out, key != NULL ? "" : " DISTRIBUTED BY RANDOM");
     return 0;
 }

@@ -10,8 +10,8 @@
 #include "common/types/ids.h"
 #include "formats/text/type_guess.h"
 
-/* The comment of a table whose columns are in another order than the fields it was created from. */
-#define COLUMN_LIST_REORDERED "Created by tidegate load, which moved the key to the front"
+/* Begins the comment of a table whose columns have other positions than the fields it was created from. */
+#define COLUMN_LIST_REORDERED "Created by tidegate load, which "
 
 /* Starts zeroed. */
 struct column_list {
@@ -23,7 +23,17 @@ struct column_list {
     char *comments[COLUMNS_MAX]; /* owned; NULL for none */
     char *declared[COLUMNS_MAX]; /* likewise; the whole type in a file's schema, as SQL */
     bool is_key[COLUMNS_MAX];    /* of an existing table */
+    /* Later files find it by position, because its field has no name or shares it with another. */
+    bool is_positional[COLUMNS_MAX];
+    bool is_left_out
+        [COLUMNS_MAX]; /* it is new, and is not created; see column_list_leave_out_empty */
     struct type_guess types[COLUMNS_MAX];
+};
+
+/* What the user has chosen for a new table. */
+struct table_layout {
+    const char *key;          /* a comma-separated UNIQUE key, or NULL for a DUPLICATE table */
+    const char *partition_by; /* the column whose days are the partitions, or NULL */
 };
 
 void column_list_close(struct column_list *list);
@@ -40,6 +50,12 @@ int column_list_match(const struct column_list *list, struct slice field, const 
 /* Returns the index of the new column. Errors: TG_INVALID (the name), TG_LIMIT. */
 int column_list_add(struct column_list *list, struct slice name, struct slice comment,
                     struct tg_errmsg *msg);
+/* Sets is_left_out for the columns from `first` on that have no value, because their types are unknown.
+ * Keeps positional columns, and those that the layout names. */
+void column_list_leave_out_empty(struct column_list *list, uint32_t first,
+                                 const struct table_layout *layout);
+/* Whether a new column of integers has too few values so far to become the sort key. */
+bool column_list_needs_more_values(const struct column_list *list, uint32_t column);
 /* Appends the SQL type TIMESTAMP with `scale` fractional digits. */
 void column_print_timestamp(unsigned scale, struct buf *out);
 /* Whether an inferred table gets instants, in a TIMESTAMP or within a nested type. It must then be
@@ -48,10 +64,14 @@ bool column_list_has_instants(const struct column_list *list);
 /* Appends the name, the inferred type and the comment of a column. Fails as type_guess_choose does. */
 int column_list_print_column(const struct column_list *list, uint32_t column, enum column_role role,
                              bool keep_markers, struct buf *out, struct tg_errmsg *msg);
-/* Appends the part of CREATE TABLE that follows the table's name. `key` is a comma-separated UNIQUE
- * key, or NULL for a DUPLICATE table. `keep_markers` is as for type_guess_choose. Errors: TG_INVALID. */
-int column_list_print_definition(const struct column_list *list, const char *key, bool keep_markers,
-                                 struct buf *out, struct tg_errmsg *msg);
+/* Appends the part of CREATE TABLE that follows the table's name. `keep_markers` is as for
+ * type_guess_choose. Errors: TG_INVALID. */
+int column_list_print_definition(const struct column_list *list, const struct table_layout *layout,
+                                 bool keep_markers, struct buf *out, struct tg_errmsg *msg);
+/* Whether an existing table has automatic daily partitions by the column of this field. `definition` is the
+ * text of SHOW CREATE TABLE. */
+bool column_list_has_daily_partitions(const struct column_list *list, const char *field,
+                                      const char *definition);
 /* Whether an existing table has this UNIQUE key, in any order. */
 bool column_list_has_key(const struct column_list *list, const char *key);
 

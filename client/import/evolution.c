@@ -196,7 +196,7 @@ int evolution_print(struct evolution *e, const struct column_list *table, struct
     const size_t start = out->len;
 
     for (uint32_t i = 0; i < table->count && growth->err == 0; i++) {
-        if (i < e->count && !e->columns[i].grown.is_changed)
+        if (i < e->count ? !e->columns[i].grown.is_changed : table->is_left_out[i])
             continue;
         buf_append_str(out, out->len == start ? "\n    " : ",\n    ");
         if (i < e->count) {

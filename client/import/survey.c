@@ -167,8 +167,14 @@ static int link_field(struct survey *s, uint32_t field)
     const int shown = (int)MIN(given.len, NAME_SHOWN_MAX);
     int target = column_list_match(s->table, given, fields->taken);
 
-    if (target < 0 && gets_column(s, given) && (target = add_column(s, field, given)) < 0)
-        return target;
+    if (target < 0 && gets_column(s, given)) {
+        const int namesake = column_list_match(s->table, given, NULL);
+
+        if ((target = add_column(s, field, given)) < 0)
+            return target;
+        if (namesake >= 0)
+            s->table->is_positional[namesake] = s->table->is_positional[target] = true;
+    }
     fields->targets[field] = target;
     if (target >= 0) {
         fields->taken[target] = true;

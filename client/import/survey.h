@@ -21,6 +21,8 @@ struct survey_options {
     bool ignore_unknown;          /* skip fields that the table lacks */
     bool skips_bad_rows;          /* the user allows some */
     bool own_columns;             /* the user sends the header `columns` */
+    bool evolves;                 /* a new column without values may be left out */
+    bool has_key;                 /* the user names the key of a new table */
     struct evolution *evolution;  /* of an existing table that is to fit the input, or NULL */
 };
 

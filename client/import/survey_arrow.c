@@ -49,6 +49,8 @@ static struct column_type column_type_of(const struct arrow_type *from)
     case ARROW_STRUCT:
         return (struct column_type){.kind = TYPE_STRUCT};
     default:
+        if (from->is_uuid)
+            return (struct column_type){.kind = TYPE_VARCHAR, .length = ARROW_UUID_TEXT_BYTES};
         if (from->is_binary)
             return (struct column_type){.kind = TYPE_VARBINARY, .length = STRING_BYTES_MAX};
         return (struct column_type){.kind = TYPE_STRING};
@@ -65,10 +67,14 @@ static void print_type(const struct arrow_field *field, bool is_element, struct 
     struct column_type type = column_type_of(&field->value_type);
     const struct arrow_field *first = field + (type.kind == TYPE_MAP ? 2 : 1);
 
-    if (is_element && type.kind == TYPE_VARBINARY) /* a nested value is JSON */
+    if (is_element && field->value_type.is_binary) /* a nested value is JSON */
         type = (struct column_type){.kind = TYPE_STRING};
     if (!is_element && is_instant(field)) { /* nested types have no TIMESTAMP */
         column_print_timestamp(type.scale, out);
+        return;
+    }
+    if (!is_element && field->value_type.is_uuid) {
+        buf_append_str(out, "UUID");
         return;
     }
     if (!type_is_nested(type)) {
@@ -119,6 +125,7 @@ static int declare_type(struct survey *s, int column, const struct arrow_field *
             s->table->names[column], buf_cstr(&text), *declared);
     s->table->types[column].declared = column_type_of(&field->value_type);
     s->table->types[column].is_declared_instant = is_instant(field);
+    s->table->types[column].is_declared_uuid = field->value_type.is_uuid;
     note_nested_instants(field, &s->table->types[column]);
     buf_close(&text);
     return err;
@@ -183,12 +190,35 @@ static void add_values(struct survey *s, const struct arrow_field *field, uint64
     buf_close(&text);
 }
 
-/* Reads the messages after the schema, which ends at s->at. */
+/* Whether further values of a new column could decide if it is left out, or if it is the sort key. */
+static bool needs_count(const struct survey *s, int column)
+{
+    const struct type_guess *guess = &s->table->types[column];
+
+    if (!survey_is_new_column(s, column) || guess->declared.kind == 0)
+        return false;
+    return (s->options->evolves && guess->values == 0) ||
+           (s->table->inferred && !s->options->has_key &&
+            column_list_needs_more_values(s->table, (uint32_t)column));
+}
+
+static bool needs_batches(const struct survey *s, const bool *needs_values)
+{
+    for (uint32_t i = 0; i < s->fields.count; i++) {
+        const int column = s->fields.targets[i];
+
+        if (column >= 0 && (needs_values[column] || needs_count(s, column)))
+            return true;
+    }
+    return false;
+}
+
+/* Reads the messages after the schema, which ends at s->at, for as long as they can change the table. */
 static int read_batches(struct survey *s, struct arrow_reader *reader, const bool *needs_values)
 {
     int err = 0;
 
-    while (err == 0 && (s->at < s->text.len || !s->ended)) {
+    while (err == 0 && (s->at < s->text.len || !s->ended) && needs_batches(s, needs_values)) {
         size_t used;
 
         err = arrow_reader_next(reader, slice_of(s->text.data + s->at, s->text.len - s->at), &used,
@@ -203,10 +233,25 @@ static int read_batches(struct survey *s, struct arrow_reader *reader, const boo
 
             if (column >= 0 && needs_values[column])
                 add_values(s, &reader->fields[i], reader->rows, (uint32_t)column);
+            if (column >= 0 && survey_is_new_column(s, column))
+                s->table->types[column].values += arrow_field_count_values(
+                    &reader->fields[i], 0, (uint32_t)MIN(reader->rows, UINT32_MAX));
         }
         s->at += err == 0 ? used : 0;
     }
     return err;
+}
+
+/* Whether a field may get no column, which the server accepts only if the load lists the field. */
+static bool may_leave_out(const struct survey *s)
+{
+    for (uint32_t i = 0; s->options->evolves && i < s->fields.linked; i++) {
+        const int column = s->fields.targets[i];
+
+        if (survey_is_new_column(s, column) && s->table->types[column].values == 0)
+            return true;
+    }
+    return false;
 }
 
 static int read_schema(struct survey *s)
@@ -230,11 +275,12 @@ static int read_schema(struct survey *s)
         if (!reader.fields[i].is_row_number || column_list_find(s->table, name) >= 0)
             err = add_field(s, &reader.fields[i], &has_unknown, needs_values);
     }
-    if (err == 0 && memchr(needs_values, 1, sizeof needs_values) != NULL) {
+    if (err == 0) {
         s->at = used;
         err = read_batches(s, &reader, needs_values);
     }
-    if (!has_unknown) /* a list would hide further columns of a later stream in the file */
+    /* A list would hide further columns of a later stream in the file. */
+    if (!has_unknown && !may_leave_out(s))
         s->fields.linked = 0;
     arrow_reader_close(&reader);
     return err;

@@ -350,7 +350,11 @@ static int name_fields(struct survey *s, const struct csv_format *format, const 
         snprintf(number, sizeof number, "c%u", i + 1);
         survey_add_field(s, has_names ? field_text(s, format, first, i) : slice_str(number));
     }
-    return survey_link_fields(s);
+    const int err = survey_link_fields(s);
+
+    for (uint32_t i = 0; !has_names && i < s->table->count; i++)
+        s->table->is_positional[i] = true;
+    return err;
 }
 
 static void add_value(struct survey *s, uint32_t field, struct slice value)

@@ -25,10 +25,11 @@ enum column_role { ROLE_VALUE, ROLE_SORT_KEY, ROLE_UNIQUE_KEY };
 struct type_guess {
     struct column_type declared; /* by the schema of a file; its kind is 0 if there is none */
     bool is_declared_instant;    /* `declared` is a timestamp with a zone */
+    bool is_declared_uuid;       /* `declared` is the text of a UUID */
     bool has_nested_instants;    /* `declared` is nested, and contains such a timestamp */
     unsigned excluded;           /* candidate types that do not hold some value */
     unsigned kinds;              /* a bit for each enum value_kind seen */
-    uint64_t values;             /* how many were added, without empty CSV fields */
+    uint64_t values;             /* how many were seen, without empty CSV fields */
     size_t longest;              /* in bytes */
     size_t digits;               /* most digits before the point */
     size_t scale;                /* most digits after it, in a number or in the seconds of a time */

@@ -698,8 +698,8 @@ static int check_overwritten_partitions(struct load_pipeline *pipeline)
                    DORIS_ANALYSIS
                    "table %s has no partitions, so an overwrite of the partitions '*' would remove "
                    "all its rows; to replace only some rows, DELETE them and load under a new "
-                   "label without an "
-                   "overwrite; to replace the whole table, %s",
+                   "label without an overwrite, or use a table with partitions, as tidegate load "
+                   "--create --partition-by makes; to replace the whole table, %s",
                    pipeline->request->table, remedy);
 }
 

@@ -33,7 +33,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                &result, &msg);
 
         if (err == 0)
-            err = column_list_print_definition(&table, NULL, false, &result.headers, &msg);
+            err = column_list_print_definition(&table, &(struct table_layout){0}, false,
+                                               &result.headers, &msg);
         TG_CHECK(err == 0 || msg.text[0] != '\0');
         buf_close(&result.headers);
         buf_close(&result.description);

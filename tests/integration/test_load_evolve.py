@@ -204,6 +204,49 @@ def test_error_suggests_rounding_if_that_helps(tool):
     assert "--allow-rounding" not in load(-tiny)
 
 
+@pytest.mark.parametrize(
+    "form", ["csv", "json", "renamed", pytest.param("parquet", marks=pytest.mark.parquet)]
+)
+def test_column_without_values_is_left_out(tool, form):
+    def load(*rows):
+        rows = [{"id": k, "v": v, "_op" if form == "renamed" else "s": "x"} for k, v in rows]
+        contents = [
+            "id,v,s\n" + f"{row['id']},{row['v'] or ''},x\n"
+            if form == "csv"
+            else parquet(pa.Table.from_pylist([row]))
+            if form == "parquet"
+            else lines(row)
+            for row in rows
+        ]
+        return tool.load(f"late_{form}", contents, "--create", "--evolve")
+
+    notice = "column v has no values, so it is left out"
+    assert notice in load((1, None))
+    tool.c.sql(f"ALTER TABLE d.late_{form} SET ('exact' = 'true')")
+    assert notice in load((2, None))
+    assert notice not in load((3, None), (4, 9), (5, 43))
+    assert columns(tool, f"late_{form}")["v"] == "bigint"
+    assert [row[2] for row in tool.rows(f"late_{form}")] == [None, None, None, 9, 43]
+    if form == "csv":  # its fields have other positions than the columns
+        assert "--columns" in tool.load("late_csv", "6,7,8\n", "--first-line", "data", status=1)
+
+
+def test_columns_that_are_found_by_position_are_not_left_out(tool):
+    flags = "--create", "--evolve", "--dry-run", "--first-line"
+    assert "`c2` STRING" in tool.load("placed", "1,,3\n", *flags, "data")
+    output = tool.load("placed", "id,x,x,y,y,z\n1,,2,3,,\n", *flags, "names")
+    assert re.findall(r"^    `(\w+)`", output, re.M) == ["id", "x", "x_3", "y", "y_5"]
+
+
+def test_partition_by_changes_no_label(tool):
+    content, daily = "day,v\n2026-01-01,1\n", ["--create", "--partition-by", "day"]
+    for label, repeated in ([], "Already loaded"), (["--label", "daily"], "the same input"):
+        tool.load("daily", content, *daily, *label)
+        assert repeated in tool.load("daily", content, *label)
+    assert "--create is required" in tool.load("daily", content, *daily[1:], status=2)
+    assert "a day of UTC" in tool.load("utc", "day,v\n2026-01-01T00:30:00+01:00,1\n", *daily)
+
+
 def test_loaded_input_changes_nothing(tool):
     tool.load("again", lines({"id": 1}), "--create", "--evolve")
     tool.load("again", lines({"id": 2, "v": 1}), "--create", "--evolve")
@@ -276,6 +319,7 @@ def test_numbers_that_may_need_a_fraction_are_no_key(tool):
         ("order_id,v\n1,a\n", "`order_id`"),
         ("orderId,v\n1,a\n", "`orderId`"),
         (many, "`n`"),
-        (stream({"n": [1]}), "`n`"),
+        (stream({"n": [1]}), ""),
+        (stream(*[{"n": [1] * 500}] * 2), "`n`"),
     ]:
         assert f"DUPLICATE KEY({key})" in tool.load("keyed", content, "--create", "--dry-run")
