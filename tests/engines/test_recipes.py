@@ -7,6 +7,7 @@ import io
 import os
 import re
 import subprocess
+import uuid
 from decimal import Decimal
 
 import duckdb
@@ -85,6 +86,7 @@ def test_the_package_takes_each_library(cluster):
         (pandas[start : start + 10_000] for start in range(0, len(rows), 10_000)),
         polars,
         polars.cast({"s": pl.Categorical}),
+        polars.lazy(),
         polars.lazy().collect_batches(chunk_size=7000),
         duckdb.from_arrow(pa.Table.from_pylist(rows)),
     ]
@@ -100,6 +102,45 @@ def test_the_package_takes_each_library(cluster):
     assert client.load("d.inspected", relation, create=True).rows == 5000
     scanned = client.scan("d.t0")
     assert duckdb.from_arrow(scanned).count("*").fetchall() == [(len(rows),)]
+
+
+def test_each_library_queries_a_scan_many_times(cluster):
+    client = tidegate.connect(cluster().address())
+    count = 50_000
+    client.load("d.t", {"id": range(count), "parent": range(1, count + 1)}, create=True)
+    orphans = "SELECT a.id FROM scan a ANTI JOIN scan b ON a.parent = b.id"
+    with client.transaction("d") as txn:
+        txn.load("t", {"id": [count], "parent": [-1]})
+        txn.precommit()
+        for scan, last in (client.scan("d.t"), count - 1), (txn.scan("t"), count):
+            relation = duckdb.from_arrow(scan)
+            for _ in range(2):
+                assert len(duckdb.sql("SELECT * FROM scan LIMIT 1").fetchall()) == 1
+                assert duckdb.sql(orphans).fetchall() == [(last,)]
+                assert relation.count("*").fetchall() == [(last + 1,)]
+                assert len(pl.DataFrame(scan)) == len(pl.from_arrow(scan)) == last + 1
+                assert len(scan.read_pandas()) == last + 1
+        client.load("d.t", {"id": [-1]})
+        for query in relation.fetchall, lambda: pl.DataFrame(scan):
+            with pytest.raises(Exception, match="the table has changed"):
+                query()
+    scan = client.scan("d.t", limit=3)
+    assert duckdb.sql("SELECT count(*) FROM scan").fetchall() == [(3,)]
+
+
+def test_empty_columns_and_uuids_of_each_library(cluster):
+    client = tidegate.connect(cluster().address())
+    for table, read_csv in ("d.pandas", pd.read_csv), ("d.polars", pl.read_csv):
+        for text in "id,v\n1,\n", "id,v\n2,9\n", "id,v\n3,43.5\n4,\n":
+            client.load(table, read_csv(io.StringIO(text)), create=True, evolve=True)
+        assert client.read(table, order="key")["v"].to_pylist() == [None, 9, 43.5, None]
+    key = uuid.uuid4()
+    relation = duckdb.sql(f"SELECT '{key}'::UUID AS k")
+    for data in pd.DataFrame({"k": [key]}), [{"k": key}], relation, pl.DataFrame({"k": [str(key)]}):
+        client.load("d.uuids", data, create=True, key="k")
+    assert client.read("d.uuids").to_pylist() == [{"k": str(key)}]
+    with pytest.raises(TypeError, match="column 'k': it has Python objects"):
+        client.load("d.objects", pl.DataFrame({"k": [key]}), create=True)
 
 
 def test_frames_of_pandas(cluster):

@@ -71,6 +71,10 @@ def test_load_check_and_read_the_past(client):
         ),
         lambda: (pa.table({"k": pa.array([k]).dictionary_encode()}) for k in (1, 2, 3)),
         lambda: lambda: reader(frame(1, 2, 3)),
+        lambda: [{"k": 1}, {"k": 2}, {"k": 3}],
+        lambda: ({"k": k} for k in (1, 2, 3)),
+        lambda: lambda: ({"k": k} for k in (1, 2, 3)),
+        lambda: iter([[{"k": 1}], [], [{"k": 2}, {"k": 3}]]),
     ],
 )
 def test_kinds_of_input(client, t, build):
@@ -78,7 +82,7 @@ def test_kinds_of_input(client, t, build):
     assert keys(client, t) == [1, 2, 3]
 
 
-@pytest.mark.parametrize("data", ["orders.csv", b"1\n", [{"k": 1}], [1], None])
+@pytest.mark.parametrize("data", ["orders.csv", b"1\n", [{"k": 1}, 2], [1], None])
 def test_other_input_is_refused(client, data):
     with pytest.raises(TypeError, match="could not load"):
         client.load("d.t", data)

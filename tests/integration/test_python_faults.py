@@ -46,8 +46,11 @@ def t(c):
 
 
 def test_small_load_is_one_request(proxy, client, t):
-    client.load(t, frame(1))
-    assert len(proxy.requests) == 1 and b"Content-Length" in proxy.requests[0]
+    client.load(t, frame(1), exact=False)
+    client.load(t, {"s": ["x"]})
+    assert len(proxy.requests) == 2 and all(b"Content-Length" in r for r in proxy.requests)
+    client.load(t, frame(1))  # it asks whether its numbers go to a text column
+    assert len(proxy.requests) == 4
 
 
 @pytest.mark.parametrize(

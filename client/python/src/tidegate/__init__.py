@@ -10,6 +10,7 @@ Loads take pandas, Polars, DuckDB and Arrow data, and reads return Arrow:
 
 from ._load import LoadResult
 from ._read import Changes
+from ._scan import Scan
 from .client import Client, connect
 from .errors import (
     AlreadyCommittedError,
@@ -39,6 +40,7 @@ __all__ = [
     "OutcomeUnknownError",
     "Producer",
     "RequestError",
+    "Scan",
     "StalePositionError",
     "StartError",
     "StopError",

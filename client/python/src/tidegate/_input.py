@@ -6,6 +6,7 @@ and would commit as if it were everything. So a body always starts at the first 
 """
 
 import contextlib
+import datetime
 import io
 import itertools
 import json
@@ -17,7 +18,8 @@ from typing import Any, Protocol, TypeAlias
 import pyarrow as pa
 
 from ._digest import Digest
-from ._schema import DECIMAL_DIGITS_MAX, pandas_metadata
+from ._scan import Scan
+from ._schema import DECIMAL_DIGITS_MAX, INFERRED, pandas_metadata
 from .errors import InputConsumedError
 
 CHUNK_BYTES = 256 << 10  # malloc would map larger buffers afresh each time, which doubles the cost
@@ -56,8 +58,11 @@ class Input:
     def __init__(
         self, data: Data, *, keep_bytes: int | None = None, has_digest: bool = False
     ) -> None:
+        data = _collected(data)
         if isinstance(data, Mapping) or _is_frame(data):
             data = _as_table(data)
+        # Gets each batch after it is hashed, and returns what is sent in its place.
+        self.before_sending: Callable[[pa.RecordBatch], pa.RecordBatch] = lambda batch: batch
         is_repeatable = callable(data) or _is_in_memory(data)
         self._source: Data | None = data if is_repeatable else None
         if keep_bytes is None:
@@ -122,6 +127,10 @@ class Input:
     @property
     def kept_bytes(self) -> int:
         return 0 if self._kept is None else self.size
+
+    def batches_in_memory(self) -> list[pa.RecordBatch] | None:
+        """Returns all batches, or None if the input is a stream or a function."""
+        return list(_batches(self._source)) if _is_in_memory(self._source) else None
 
     def detach(self) -> None:
         """Releases the user's object, which may change once the load has returned."""
@@ -197,7 +206,7 @@ class Input:
         """Yields an IPC stream for each run of batches with one schema. After an exception, the
         end marker is never sent, so the server cannot take the rows so far for the whole load."""
         sink = io.BytesIO()
-        pieces = itertools.chain.from_iterable(map(_slices, batches))
+        pieces = itertools.chain.from_iterable(map(_slices, map(self.before_sending, batches)))
         for schema, run in itertools.groupby(pieces, lambda batch: batch.schema):
             writer = pa.ipc.new_stream(sink, schema)
             for batch in run:
@@ -244,20 +253,89 @@ def _is_in_memory(data: object) -> bool:
     return _is_frame(data) or (isinstance(data, Sequence) and all(map(_is_frame, data)))
 
 
+def _collected(data: Any) -> Any:
+    """Returns a frame for records or for a LazyFrame of Polars, and an equivalent of other data."""
+    if _is_instance(data, "polars", "LazyFrame"):
+        return data.collect()
+    is_other = isinstance(data, str | bytes | Mapping) or hasattr(data, "__arrow_c_stream__")
+    if is_other or _is_frame(data) or callable(data) or not isinstance(data, Iterable):
+        return data
+    if isinstance(data, Iterator):
+        _mark_started(data)
+    items = iter(data)
+    start = list(itertools.islice(items, 1))
+    if start and isinstance(start[0], Mapping):
+        return _records_as_columns([*start, *items])
+    return data if isinstance(data, Sequence) else itertools.chain(start, items)
+
+
+def _records_as_columns(records: list[Any]) -> dict[str, list[Any]]:
+    """Returns a column for each field of any record. It has None where a record lacks the field."""
+    names: dict[str, Any] = {}
+    for record in records:
+        if not isinstance(record, Mapping):
+            raise TypeError(f"could not load a {type(record).__name__} among records (dicts)")
+        names.update(record)
+    if not names:
+        raise ValueError("could not load the records, because they have no fields")
+    return {name: [record.get(name) for record in records] for name in names}
+
+
+def _as_column(name: object, values: Any) -> Any:
+    """Converts a list of Python's values, with errors that name the column."""
+    if not isinstance(name, str | bytes):
+        raise TypeError(f"could not load column {name!r}, because its name is no string; rename it")
+    if not isinstance(values, list):
+        return values
+    try:
+        array = pa.array(values)
+    except (pa.ArrowInvalid, pa.ArrowTypeError, OverflowError) as error:
+        raise type(error)(f"could not load column {name!r}: {error}") from None
+    # pyarrow takes the type of the first value, and would drop the time or the zone of the others.
+    is_time = pa.types.is_date(array.type) or pa.types.is_timestamp(array.type)
+    if is_time and len({_kind_of_time(value) for value in values if value is not None}) > 1:
+        raise TypeError(
+            f"could not load column {name!r}: it mixes dates, times with a zone, times without "
+            "one, or numbers; convert them to one of these"
+        )
+    return array
+
+
+def _kind_of_time(value: object) -> str:
+    if isinstance(value, datetime.datetime):
+        return "local time" if value.tzinfo is None else "instant"
+    return "date" if isinstance(value, datetime.date) else "other"
+
+
+def _refuse_objects(frame: Any) -> None:
+    """Polars would export the addresses of Python's objects in place of their values."""
+    for name, kind in frame.schema.items():
+        if kind == sys.modules["polars"].Object:
+            raise TypeError(
+                f"could not load column {name!r}: it has Python objects, such as UUIDs; convert "
+                "them, as with map_elements(str)"
+            )
+
+
 def _as_table(frame: Any) -> pa.Table:
     if _is_dataframe(frame, "pandas"):
         frame = _index_as_columns(frame)
         table = pa.Table.from_pandas(frame, preserve_index=False)
-        columns = (column for _, column in frame.items())
+        columns = [column for _, column in frame.items()]
     elif isinstance(frame, Mapping):
-        table, columns = pa.table(frame), frame.values()
+        table = pa.table({name: _as_column(name, values) for name, values in frame.items()})
+        columns = list(frame.values())
     else:
+        if _is_dataframe(frame, "polars"):
+            _refuse_objects(frame)
         return frame if isinstance(frame, pa.Table) else pa.table(frame)
     # The precision of Python's decimals is that of this batch, which the next may exceed.
     for i, (field, column) in enumerate(zip(table.schema, columns)):
         is_inferred = isinstance(column, Sequence) or str(getattr(column, "dtype", "")) == "object"
         if is_inferred and (widened := _with_widest_decimals(field)) != field:
-            table = table.set_column(i, widened, table[i].cast(widened.type))
+            table = table.set_column(
+                i, widened.with_metadata(INFERRED), table[i].cast(widened.type)
+            )
     return table
 
 
@@ -299,6 +377,10 @@ def _with_widest_decimals(field: pa.Field) -> pa.Field:
 
 def _batches(data: Any) -> Iterator[pa.RecordBatch]:
     """Yields the record batches of the data. An empty one carries the schema of a frame or stream."""
+    if isinstance(data, Scan):
+        data = data.to_reader()
+    elif _is_instance(data, "polars", "LazyFrame"):
+        data = data.collect()
     if isinstance(data, Iterator | pa.RecordBatchReader):
         _mark_started(data)
     if _is_instance(data, "duckdb", "DuckDBPyRelation"):
@@ -316,14 +398,14 @@ def _batches(data: Any) -> Iterator[pa.RecordBatch]:
         yield _empty_batch(reader.schema)
         yield from reader
     elif isinstance(data, Iterable) and not isinstance(data, str | bytes):
-        for item in data:
-            if isinstance(item, Mapping):
-                raise TypeError("could not load dicts one by one; use pyarrow.Table.from_pylist")
-            yield from _batches(item)
+        items = iter(data)
+        for item in items:
+            is_record = isinstance(item, Mapping)
+            yield from _batches(_records_as_columns([item, *items]) if is_record else item)
     else:
         raise TypeError(
-            f"could not load a {type(data).__name__}; pass a frame, an Arrow stream, an iterable "
-            "of those, or a function that returns one"
+            f"could not load a {type(data).__name__}; pass a frame, records, an Arrow stream, an "
+            "iterable of those, or a function that returns one"
         )
 
 

@@ -1,16 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Reads of tables and of the change feed."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 import pyarrow as pa
 from urllib3 import BaseHTTPResponse
 
 from ._http import Transient, Transport, network_errors, route
 from ._schema import TableName
-from .errors import UnavailableError
 
 PAGE_ROWS = 100_000
 WAIT_S_MAX = 30
@@ -57,10 +56,17 @@ class _Body:
             self._response.read()
 
 
-def _open(
-    http: Transport, target: str
-) -> tuple[pa.Schema, Iterator[pa.RecordBatch], Mapping[str, str]]:
-    """Makes one attempt. Returns the schema, the batches and the headers."""
+class Response(NamedTuple):
+    """A result whose rows have yet to be read."""
+
+    schema: pa.Schema
+    batches: Iterator[pa.RecordBatch]
+    headers: Mapping[str, str]
+    close: Callable[[], None]  # for one whose batches are not read
+
+
+def open_response(http: Transport, target: str) -> Response:
+    """Makes one attempt."""
     response = http.send("GET", target, stream=True)
     body = _Body(response)
     reader = pa.ipc.open_stream(pa.PythonFile(body, mode="r"))
@@ -72,7 +78,7 @@ def _open(
             yield from reader
             body.finish()
 
-    return reader.schema.with_metadata(metadata), batches(), headers
+    return Response(reader.schema.with_metadata(metadata), batches(), headers, response.close)
 
 
 def fetch(
@@ -82,26 +88,10 @@ def fetch(
     target = route(*name, kind, format="arrow", **parameters)
 
     def attempt() -> tuple[pa.Table, Mapping[str, str]]:
-        schema, batches, headers = _open(http, target)
+        schema, batches, headers, _ = open_response(http, target)
         return pa.Table.from_batches(list(batches), schema), headers
 
     return http.retry(f"read {name}").run(attempt)
-
-
-def stream(http: Transport, name: TableName, parameters: dict[str, Any]) -> pa.RecordBatchReader:
-    """Returns a scan as it arrives. It cannot start again, because the order of rows may differ."""
-    target = route(*name, "_scan", format="arrow", **parameters)
-    schema, batches, _ = http.retry(f"read {name}").run(lambda: _open(http, target))
-
-    def checked() -> Iterator[pa.RecordBatch]:
-        try:
-            yield from batches
-        except Transient as failure:
-            raise UnavailableError(
-                f"could not read all of {name}, so discard the rows so far: {failure}"
-            ) from failure.__cause__
-
-    return pa.RecordBatchReader.from_batches(schema, checked())
 
 
 def pages(

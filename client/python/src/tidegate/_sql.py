@@ -10,7 +10,17 @@ from typing import Any
 import pyarrow as pa
 
 from ._http import Transient, Transport, open_envelope, route
-from ._schema import TableName, create_statement, identifier, result_table
+from ._schema import (
+    Column,
+    Layout,
+    TableName,
+    columns_of,
+    create_statement,
+    daily_partitions,
+    folded,
+    identifier,
+    result_table,
+)
 from .errors import Error, OutcomeUnknownError, RequestError
 
 READS_ONLY = re.compile(r"[\s(]*(SELECT|SHOW|DESC|DESCRIBE|EXPLAIN)\b", re.IGNORECASE)
@@ -36,43 +46,58 @@ def execute(
     return result_table(http.retry("run the statement").run(attempt))
 
 
-def ensure_table(
-    http: Transport,
-    name: TableName,
-    schema: pa.Schema,
-    create: bool,
-    key: str | Sequence[str] | None,
-    is_partial: bool = False,
-) -> bool:
-    """With `create`, makes the table and its database if they are missing. With `key`, checks that
-    it is the table's unique key. Returns whether the table was missing."""
-    if not create and not key:
-        return False
-    columns = key.split(",") if isinstance(key, str) else list(key or ())
+def show_create(http: Transport, name: TableName) -> str:
+    return str(execute(http, f"SHOW CREATE TABLE {name.sql}", None)[1][0].as_py())
 
-    def describe() -> Any:
-        return http.retry(f"describe {name}").run(lambda: http.call("GET", route(*name, "_schema")))
 
-    was_missing = False
+def describe(http: Transport, name: TableName, may_be_missing: bool = False) -> Any:
+    """Returns the table's response to _schema, or None if it may be missing and is."""
     try:
-        table = describe()
+        return http.retry(f"describe {name}").run(lambda: http.call("GET", route(*name, "_schema")))
     except RequestError as error:
-        if not create or error.cause not in ("UNKNOWN_DATABASE", "UNKNOWN_TABLE"):
+        if may_be_missing and error.cause in ("UNKNOWN_DATABASE", "UNKNOWN_TABLE"):
+            return None
+        raise
+
+
+def create_table(
+    http: Transport, name: TableName, columns: Sequence[Column], layout: Layout
+) -> None:
+    """Makes the table and its database, unless they exist."""
+    statement = create_statement(name, columns, layout)
+    try:
+        execute(http, statement, None, is_idempotent=True)
+    except RequestError as error:
+        if error.cause != "UNKNOWN_DATABASE":
             raise
-        statements = [create_statement(name, schema, columns, is_partial)]
-        if error.cause == "UNKNOWN_DATABASE":
-            statements.insert(0, f"CREATE DATABASE IF NOT EXISTS {identifier(name.db)}")
-        for statement in statements:
-            execute(http, statement, None, is_idempotent=True)
-        table = describe()  # another client may have been first
-        was_missing = True
+        for text in f"CREATE DATABASE IF NOT EXISTS {identifier(name.db)}", statement:
+            execute(http, text, None, is_idempotent=True)
+
+
+def check_layout(http: Transport, name: TableName, table: Any, layout: Layout) -> None:
+    """Checks the key and the partitions that the user has named. `table` is from `describe`."""
     actual = {c["name"].lower() for c in table["properties"] if not c["aggregation_type"]}
-    if columns and (table["keysType"], actual) != ("UNIQUE_KEYS", {c.lower() for c in columns}):
+    key = {column.lower() for column in layout.key}
+    if key and (table["keysType"], actual) != ("UNIQUE_KEYS", key):
         raise RequestError(
-            f"table {name} exists, but its unique key is not ({', '.join(columns)}); "
+            f"table {name} exists, but its unique key is not ({', '.join(layout.key)}); "
             "omit key, or load into another table"
         )
-    return was_missing
+    day = layout.partition_by
+    if day and folded("\n" + daily_partitions(day)) not in folded(show_create(http, name)):
+        raise RequestError(
+            f"table {name} exists, but has no automatic daily partitions by {day!r}; "
+            "omit partition_by, or load into another table"
+        )
+
+
+def ensure_table(http: Transport, name: TableName, schema: pa.Schema, key: str) -> None:
+    """Makes a UNIQUE table if it is missing, and checks its key."""
+    layout = Layout.of(key)
+    if (table := describe(http, name, may_be_missing=True)) is None:
+        create_table(http, name, columns_of(schema, None), layout)
+        table = describe(http, name)  # another client may have been first
+    check_layout(http, name, table, layout)
 
 
 @contextlib.contextmanager

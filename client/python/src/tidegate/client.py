@@ -12,7 +12,9 @@ from . import _read, _sql
 from ._http import Transport
 from ._input import Data, Input
 from ._load import Exact, Load, LoadResult
+from ._prepare import Preparation
 from ._read import Changes
+from ._scan import Scan
 from ._schema import TableName
 from .producer import Producer
 from .transaction import Transaction
@@ -85,6 +87,8 @@ class Client:
         label: str | None = None,
         create: bool = False,
         key: str | Sequence[str] | None = None,
+        partition_by: str | None = None,
+        evolve: bool = False,
         exact: Exact = True,
         progress: bool | None = None,
         **options: Any,
@@ -93,8 +97,9 @@ class Client:
 
         Args:
             table: The table, whose columns are matched by name.
-            data: A frame of pandas, Polars or pyarrow, a dict of columns, an Arrow stream such as
-                a DuckDB relation, or an iterable of frames. A stream need not fit into memory,
+            data: A frame of pandas, Polars or pyarrow, a dict of columns, an iterable of records
+                (dicts), an Arrow stream such as a DuckDB relation, or an iterable of frames.
+                Records and a LazyFrame are read into memory. A stream need not fit into memory,
                 but can be retried only within its first 64 MiB. To retry a larger one, pass a
                 function that builds a new one at each call.
             label: Names the batch, so that a later call with the same label stores nothing.
@@ -102,6 +107,10 @@ class Client:
                 64 MiB, only the number of rows is compared, unless it is loaded in a transaction.
             create: Creates the table and its database if they are missing.
             key: The columns of the table's unique key. A new table without one keeps every row.
+            partition_by: A column of dates or times. The table has a partition for each of its
+                days, which overwrite=True with partitions="*" replaces. It must be part of `key`.
+            evolve: First adds the columns that the table lacks, and widens scalar types. A new
+                column without values is left out. Of a stream, only the first schema is used.
             exact: With True, the load fails unless each value and column is stored as given.
                 "allow_rounding" lets digits of fractions be rounded. False converts as Doris does.
             progress: Whether to show a progress bar; by default, if standard error is a terminal.
@@ -116,7 +125,8 @@ class Client:
         """
         name, source = TableName.parse(table), Input(data, has_digest=label is not None)
         load = Load(self._http, name, source, exact, progress, options)
-        is_new = _sql.ensure_table(self._http, name, source.schema, create, key, load.is_partial)
+        preparation = Preparation(create, key, partition_by, evolve, exact, options)
+        is_new = preparation.run(self._http, load, label)
         with _sql.reporting_new_table(name, is_new):
             return load.commit(label)
 
@@ -174,12 +184,13 @@ class Client:
         options.update(version=version, as_of=as_of, label=label, columns=columns, where=where)
         return _read.fetch(self._http, TableName.parse(table), "_scan", options)[0]
 
-    def scan(self, table: str, **options: Any) -> pa.RecordBatchReader:
+    def scan(self, table: str, **options: Any) -> Scan:
         """Like `read`, but returns the rows as they arrive, so that they need not fit into memory.
 
-        If the read breaks off, the reader raises UnavailableError. It never ends early.
+        The result can be read many times, and has the same rows each time. If a read breaks off,
+        it raises UnavailableError. It never ends early.
         """
-        return _read.stream(self._http, TableName.parse(table), options)
+        return Scan(self._http, TableName.parse(table), options)
 
     def changes(
         self,

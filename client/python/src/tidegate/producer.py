@@ -52,7 +52,7 @@ class Producer:
         self._timeout = timeout
         self._positions = TableName(table.db, f"_producer_{name}")
         self._owner = {"host": socket.gethostname(), "pid": os.getpid(), "id": uuid.uuid4().hex}
-        _sql.ensure_table(http, self._positions, POSITION_SCHEMA, create=True, key="name")
+        _sql.ensure_table(http, self._positions, POSITION_SCHEMA, key="name")
         claim = Load(http, self._positions, Input(_row("owner", self._owner)), True, False, {})
         version = claim.commit(None).version
         assert version is not None
@@ -78,8 +78,8 @@ class Producer:
     ) -> LoadResult:
         """Commits the rows together with `position`, which is any value that JSON can hold.
 
-        The other arguments are those of `Client.load`, except `label` and the conditions. After
-        OutcomeUnknownError, make a new producer and continue from its position.
+        The other arguments are those of `Client.load`, such as `evolve`, except `label` and the
+        conditions. After OutcomeUnknownError, make a new producer and continue from its position.
         """
         if {"if_version", "if_unchanged_since"} & options.keys():
             raise TypeError("the load of a producer takes no condition")

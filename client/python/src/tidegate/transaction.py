@@ -33,6 +33,8 @@ from ._load import (
     new_label,
     transaction_digest,
 )
+from ._prepare import Preparation
+from ._scan import Scan
 from ._schema import TableName
 from .errors import AlreadyCommittedError, Error, InputConsumedError, RequestError
 
@@ -99,21 +101,22 @@ class Transaction:
         *,
         create: bool = False,
         key: str | Sequence[str] | None = None,
+        partition_by: str | None = None,
+        evolve: bool = False,
         exact: Exact = True,
         progress: bool | None = None,
         **options: Any,
     ) -> LoadResult:
         """Adds rows for a table of the transaction's database. The arguments are those of
-        `Client.load`. A table that `create` has made stays if the transaction aborts."""
+        `Client.load`. What `create` or `evolve` has changed stays if the transaction aborts."""
         self._require("load", "open")
         with self._abandoning():
             name = self._name(table)
             kept = sum(load.source.kept_bytes for load in self._loads)
             source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept, has_digest=not self._owns_label)
             load = Load(self._http, name, source, exact, progress, options)
-            is_new = not self._is_repeated and _sql.ensure_table(
-                self._http, name, source.schema, create, key, load.is_partial
-            )
+            preparation = Preparation(create, key, partition_by, evolve, exact, options)
+            is_new = not self._is_repeated and preparation.run(self._http, load)
             self._loads.append(load)
             with _sql.reporting_new_table(name, is_new):
                 response = self._http.retry(f"load {name}").run(self._send_loads)
@@ -133,9 +136,9 @@ class Transaction:
         """Returns a table as it would be if the precommitted transaction committed now."""
         return _read.fetch(self._http, self._name(table), "_scan", self._own_rows(options))[0]
 
-    def scan(self, table: str, **options: Any) -> pa.RecordBatchReader:
-        """Like `read`, but returns the rows as they arrive."""
-        return _read.stream(self._http, self._name(table), self._own_rows(options))
+    def scan(self, table: str, **options: Any) -> Scan:
+        """Like `read`, but returns the rows as they arrive. See `Client.scan`."""
+        return Scan(self._http, self._name(table), self._own_rows(options))
 
     def diff(self, table: str, **options: Any) -> pa.Table:
         """Returns the rows that the precommitted transaction would insert, update or delete."""

@@ -1,0 +1,161 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Makes the table of a load ready for its input: creates, checks and evolves it.
+
+A stream shows only its schema beforehand. So whatever is assumed about the input here is checked
+again for each batch as it is sent, and a batch that contradicts it fails the load.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import pyarrow as pa
+
+from . import _evolve, _sql
+from ._http import Transport, log, route
+from ._input import Input
+from ._load import Exact, Load
+from ._schema import Column, Layout, TableName, columns_of, folded, is_number, is_row_number
+from .errors import RequestError
+
+TEXT_TYPES = ("CHAR", "VARCHAR", "STRING")  # as _schema reports them
+NOT_WITH_EVOLVE = ("columns", "ignore_unknown_fields")
+
+
+@dataclass(frozen=True)
+class Preparation:
+    """The arguments of a load that concern its table. See `Client.load`."""
+
+    create: bool
+    key: str | Sequence[str] | None
+    partition_by: str | None
+    evolve: bool
+    exact: Exact
+    options: Mapping[str, Any]
+
+    def run(self, http: Transport, load: Load, label: str | None = None) -> bool:
+        """Returns whether it has created the table. If `label` has committed, it alters nothing,
+        because the input will not be stored."""
+        name, source = load.name, load.source
+        layout = Layout.of(self.key, self.partition_by, load.is_partial)
+        if self.evolve and any(self.options.get(option) for option in NOT_WITH_EVOLVE):
+            raise ValueError(f"evolve excludes the options {' and '.join(NOT_WITH_EVOLVE)}")
+        is_asked = bool(self.create or self.evolve or layout.key or layout.partition_by)
+        if not is_asked:
+            if self.exact and _may_have_numbers(source):
+                try:
+                    table = _sql.describe(http, name)
+                except RequestError:  # the load reports the missing table or privilege
+                    return False
+                self._fit(http, name, table, source, label)
+            return False
+        table = _sql.describe(http, name, may_be_missing=self.create)
+        if is_new := table is None:
+            _sql.create_table(http, name, self._new_columns(source, layout), layout)
+            table = _sql.describe(http, name)  # another client may have been first
+        _sql.check_layout(http, name, table, layout)
+        with _sql.reporting_new_table(name, is_new):
+            self._fit(http, name, table, source, label)
+        return is_new
+
+    def _new_columns(self, source: Input, layout: Layout) -> list[Column]:
+        given = columns_of(source.schema, source.batches_in_memory())
+        if not self.evolve:
+            return given
+        return [
+            c.with_room_to_grow()._replace(is_left_out=c.is_empty and not layout.has_column(c.name))
+            for c in given
+        ]
+
+    def _fit(
+        self, http: Transport, name: TableName, table: Any, source: Input, label: str | None
+    ) -> None:
+        """Evolves the table, and makes the input check its batches against the result."""
+        check = _BatchCheck(name, table, self)
+        may_object = self.evolve or any(map(check.takes_numbers_as_text, source.schema))
+        state = _label_state(http, name, label) if label is not None and may_object else None
+        if state in ("COMMITTED", "VISIBLE"):
+            return
+        if self.evolve and state != "PRECOMMITTED":
+            batches = source.batches_in_memory()
+            for batch in batches or ():  # before the table changes
+                check.refuse_numbers_for_text(batch)
+            skips_bad_rows = float(self.options.get("max_filter_ratio") or 0) > 0
+            tolerance = _evolve.Tolerance(
+                misfits=not self.exact or skips_bad_rows, rounding=self.exact == "allow_rounding"
+            )
+            _evolve.evolve(http, name, columns_of(source.schema, batches), tolerance)
+            check = _BatchCheck(name, _sql.describe(http, name), self)
+        source.before_sending = check.apply
+
+
+def _label_state(http: Transport, name: TableName, label: str) -> str:
+    target = route(name.db, "get_load_state", label=label)
+    return str(http.retry(f"look up label {label!r}").run(lambda: http.call("GET", target)))
+
+
+def _may_have_numbers(source: Input) -> bool:
+    has_one_schema = source.total_rows is not None
+    return not has_one_schema or any(map(is_number, source.schema.types))
+
+
+class _BatchCheck:
+    """Compares the batches of an input with the columns of its table."""
+
+    def __init__(self, name: TableName, table: Any, preparation: Preparation) -> None:
+        self._name = name
+        self._types = {folded(column["name"]): column["type"] for column in table["properties"]}
+        self._is_exact = bool(preparation.exact)
+        self._evolves = preparation.evolve
+        self._left_out: set[str] = set()  # that have been logged
+        # The option `columns` computes these, so a field of the same name is not stored as it is.
+        listed = preparation.options.get("columns") or ""
+        listed = listed if isinstance(listed, str) else ",".join(listed)
+        self._computed = set(map(folded, re.findall(r"(?:^|,)\s*`?([^,=`]+?)`?\s*=", listed)))
+
+    def apply(self, batch: pa.RecordBatch) -> pa.RecordBatch:
+        """Returns the batch without the columns that are left out, or raises RequestError."""
+        self.refuse_numbers_for_text(batch)
+        if not self._evolves:
+            return batch
+        kept = [i for i in range(batch.num_columns) if self._is_sent(batch, i)]
+        return batch if len(kept) == batch.num_columns else batch.select(kept)
+
+    def takes_numbers_as_text(self, field: pa.Field) -> bool:
+        """Whether an exact load would store the field's numbers in a text column."""
+        name = folded(field.name)
+        if not self._is_exact or self._types.get(name) not in TEXT_TYPES or name in self._computed:
+            return False
+        # Only text holds a decimal of too many digits.
+        return is_number(field.type) and Column(field, None).scalar_type() != "STRING"
+
+    def refuse_numbers_for_text(self, batch: pa.RecordBatch) -> None:
+        for field, array in zip(batch.schema, batch.columns):
+            if array.null_count < len(array) and self.takes_numbers_as_text(field):
+                raise RequestError(
+                    f"could not load {self._name}: column {field.name!r} is text, but the input has "
+                    f"numbers ({field.type}) for it, which would then sort and compare as text; "
+                    "cast them to strings if they are text, or else give the table a column of "
+                    "numbers. With evolve=True, a column is not created before it has values"
+                )
+
+    def _is_sent(self, batch: pa.RecordBatch, index: int) -> bool:
+        field, array = batch.field(index), batch.column(index)
+        is_known = folded(field.name) in self._types or _evolve.is_hidden(field.name)
+        if is_known or is_row_number(field, batch.schema):
+            return True
+        if array.null_count < len(array):
+            raise RequestError(
+                f"could not load {self._name}: the table has no column {field.name!r}, and the "
+                "stream did not begin with a type for it; give it one in the stream's first batch, "
+                "pass a list of frames, or add the column with ALTER TABLE"
+            )
+        if field.name not in self._left_out:
+            self._left_out.add(field.name)
+            log.warning(
+                "column %r has no values, so it is left out of %s until a load has some",
+                field.name,
+                self._name,
+            )
+        return False
