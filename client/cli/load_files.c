@@ -311,18 +311,24 @@ static void leave_out_empty_columns(struct file_load *job, const struct table_la
                     job->columns.names[i]);
 }
 
-/* The days of a file with local times may begin at another hour. */
-static void warn_of_utc_days(const struct file_load *job)
+/* Refuses to partition by instants unless the user has confirmed that the days are those of UTC. A file
+ * with the day of another zone has rows for two partitions, so its overwrite would replace most of a
+ * neighbouring day. */
+static int check_days_are_of_utc(struct file_load *job)
 {
-    const char *field = job->options->partition_by;
+    const char *field = job->options->partition_by, *zone = job->options->zone;
     const int column =
         field != NULL ? column_list_match(&job->columns, slice_str(field), NULL) : -1;
 
-    if (column >= 0 && type_guess_is_instant(&job->columns.types[column]))
-        fprintf(stderr,
-                "warning: column %s has instants, so each partition is a day of UTC; to replace "
-                "the days of another zone, partition by a column of dates\n",
-                field);
+    if (column < 0 || !type_guess_is_instant(&job->columns.types[column]) ||
+        (zone != NULL && strcasecmp(zone, "UTC") == 0))
+        return 0;
+    return tg_fail(
+        &job->destination.msg, TG_INVALID,
+        "could not create table %s.%s: partition column \"%s\" has times with a zone, so "
+        "each partition would be a day of UTC; if your files hold whole days of UTC, add "
+        "--timezone UTC, and otherwise partition by a column of dates",
+        job->options->db, job->options->table, field);
 }
 
 /* `zone` is that of the load if the user gave none. */
@@ -364,9 +370,10 @@ static int create_table(struct file_load *job)
                        "could not create table %s.%s: a partial update needs a UNIQUE key; name it "
                        "with --key",
                        options->db, options->table);
+    if (check_days_are_of_utc(job) != 0)
+        return TG_INVALID;
     keep_grouped_numbers(&job->columns);
     leave_out_empty_columns(job, &layout);
-    warn_of_utc_days(job);
     warn_of_nested_instants(job, "UTC");
     buf_append_str(&statement, "CREATE TABLE ");
     ascii_backquote(options->db, &statement);

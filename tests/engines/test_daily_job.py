@@ -103,7 +103,8 @@ def test_a_month(cluster, tmp_path, job):
         assert (result.returncode == 0) == succeeds, (path, result.stdout, result.stderr)
 
     def kill_during_the_checks(path):
-        export.sql("PAUSE EXPORT @")  # its reads would reach the failpoint too
+        export.wait()  # its reads would reach the failpoint too
+        export.sql("PAUSE EXPORT @")
         with (
             c.participants[0].hold("read.state_taken"),
             subprocess.Popen(job(c, path), env=env) as process,

@@ -25,7 +25,7 @@ RECIPE = re.compile(r"^```(sh|python|js)\n(.*?)^```\n(?:\n```text\n(.*?)^```)?",
 INTERPRETERS = {"sh": ["bash", "-ec"], "js": ["node", "--input-type=module", "-e"]}
 
 
-@pytest.mark.parametrize("page", ["clients.md", "python.md"])
+@pytest.mark.parametrize("page", ["checks.md", "clients.md", "python.md"])
 def test_documented_recipes(cluster, page):
     c = cluster(start=False)
     recipes = RECIPE.findall((tide.SOURCE / "docs/guide" / page).read_text())
@@ -39,7 +39,12 @@ def test_documented_recipes(cluster, page):
                 exec(code, names)
             output = printed.getvalue()
         else:
-            output = subprocess.check_output([*INTERPRETERS[language], code], text=True, env=env)
+            fails = code.endswith("# fails\n")
+            result = subprocess.run(
+                [*INTERPRETERS[language], code], text=True, env=env, capture_output=True
+            )
+            assert result.returncode == int(fails), (code, result.stderr)
+            output = result.stderr if fails else result.stdout
         assert output == expected or not expected, code
 
 

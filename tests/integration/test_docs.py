@@ -71,6 +71,7 @@ def run_commands(script, c, foreground):
 PAGES = {
     "README.md": ["docs/reference/http-api.md"],
     "docs/guide/change-feed.md": [],
+    "docs/guide/checks.md": [],
     "docs/guide/clustering.md": [],
     "docs/guide/commits.md": [],
     "docs/guide/erasure.md": [],

@@ -244,7 +244,6 @@ def test_partition_by_changes_no_label(tool):
         tool.load("daily", content, *daily, *label)
         assert repeated in tool.load("daily", content, *label)
     assert "--create is required" in tool.load("daily", content, *daily[1:], status=2)
-    assert "a day of UTC" in tool.load("utc", "day,v\n2026-01-01T00:30:00+01:00,1\n", *daily)
 
 
 def test_loaded_input_changes_nothing(tool):

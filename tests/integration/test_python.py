@@ -255,6 +255,27 @@ def test_next_attempt_preempts_a_block(c, client, t, is_precommitted, data):
     assert (txn.state, keys(client, t)) == ("aborted", [2])
 
 
+def test_next_attempt_evolves_the_table(client, t):
+    txn = client.transaction("d", label=t[2:]).__enter__()  # as if its process had been killed
+    txn.load(t, frame(1))
+    txn.precommit()
+    client.load(t, {"k": [2], "added": [0.5], "empty": [None]}, label=t[2:], evolve=True)
+    assert client.read(t).to_pylist() == [{"k": 2, "s": None, "added": 0.5}]
+
+
+def test_transaction_reads_other_tables(c, client, t):
+    other, joined = new_table(c), new_table(c)
+    client.load(other, frame(7))
+    with client.transaction("d") as txn:
+        txn.load(t, frame(1))
+        c.load_ok(joined[2:], "8\tx\n", {"txn_id": str(txn.id), "two_phase_commit": "true"})
+        txn.precommit()
+        for table, key in (other, 7), (joined, 8):
+            scan = txn.scan(table)
+            for rows in txn.read(table), pa.table(scan), pa.table(scan):
+                assert rows["k"].to_pylist() == [key]
+
+
 def test_timeline_has_the_reason_for_an_abort(c, client, t):
     for is_precommitted in False, True:
         with pytest.raises(ValueError), client.transaction("d") as txn:

@@ -326,7 +326,7 @@ def test_columns_without_values_wait_for_some(c):
 @pytest.mark.parametrize("first", [DAY, TIME, INSTANT], ids=["date", "time", "instant"])
 def test_daily_partitions(c, key, first):
     table, second = f"t{next(numbers)}", first + datetime.timedelta(days=1)
-    options = {"partition_by": "Day", "overwrite": True, "partitions": "*"}
+    options = {"partition_by": "Day", "overwrite": True, "partitions": "*", "timezone": "UTC"}
     for days, ids in ([first, second], [1, 2]), ([second], [3]):
         definition = load_with_both(c, pa.table({"id": ids, "day": days}), key, table, **options)
     assert "date_trunc(`day`, 'day')" in definition
@@ -339,16 +339,20 @@ def test_daily_partitions(c, key, first):
 
 
 def test_refused_partitions(c):
-    data = pa.table({"id": [1], "day": [DAY], "other": [DAY]})
+    data = pa.table({"id": [1], "day": [DAY], "other": [DAY], "instant": [INSTANT]})
     monthly = "AUTO PARTITION BY RANGE(date_trunc(day, 'month')) ()"
     daily = monthly.replace("month", "day")
     plain, by_month, by_day = (
-        new_tables(c, f"(id INT, day DATE NOT NULL, other DATE) DUPLICATE KEY(id) {partitions}")
+        new_tables(
+            c,
+            f"(id INT, day DATE NOT NULL, other DATE, instant DATETIME) DUPLICATE KEY(id) {partitions}",
+        )
         for partitions in ("", monthly, daily)
     )
     for table, key, column, reason in [
         ("new", "id", "day", "is not part of the key"),
         ("new", None, "id", "a date or a time"),
+        ("new", None, "instant", "would be a day of UTC"),
         ("new", None, "nosuch", "is not in the input"),
         (plain, None, "day", "has no automatic daily partitions"),
         (by_month, None, "day", "has no automatic daily partitions"),

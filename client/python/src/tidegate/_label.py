@@ -36,10 +36,13 @@ class EarlierLoad:
     response: dict[str, Any]
 
 
-def preempt(http: Transport, db: str, txn_id: int) -> bool:
-    """Makes one attempt to abort a transaction. The server refuses unless the same user began it as
-    preemptible. Returns whether it did."""
-    headers = {"txn_operation": "preempt", "txn_id": str(txn_id)}
+def preempt(http: Transport, db: str, **transaction: object) -> bool:
+    """Makes one attempt to abort the transaction with a txn_id or label. The server refuses unless the
+    same user began it as preemptible. Returns whether it did."""
+    headers = {
+        "txn_operation": "preempt",
+        **{key: str(value) for key, value in transaction.items()},
+    }
     try:
         response = expect(
             http.send("PUT", route(db, "_stream_load_2pc"), headers=headers), "status"
@@ -48,7 +51,7 @@ def preempt(http: Transport, db: str, txn_id: int) -> bool:
         failure.may_have_applied = False  # it stores no rows
         raise
     if response["status"] == "Success":
-        log.warning("aborted transaction %d, an earlier attempt with the same label", txn_id)
+        log.warning("aborted an earlier attempt with the same label in database %s", db)
     return bool(response["status"] == "Success")
 
 

@@ -130,7 +130,7 @@ class Load:
             try:
                 return self.send(digest, label=label)
             except LabelInUse as holder:
-                if digest is None or not preempt(self._http, self.name.db, holder.txn_id):
+                if digest is None or not preempt(self._http, self.name.db, txn_id=holder.txn_id):
                     raise
             return self.send(digest, label=label)
 

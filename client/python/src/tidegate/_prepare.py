@@ -15,6 +15,7 @@ import pyarrow as pa
 from . import _evolve, _sql
 from ._http import Transport, log, route
 from ._input import Input
+from ._label import preempt
 from ._load import Exact, Load
 from ._schema import Column, Layout, TableName, columns_of, folded, is_number, is_row_number
 from .errors import RequestError
@@ -38,7 +39,9 @@ class Preparation:
         """Returns whether it has created the table. If `label` has committed, it alters nothing,
         because the input will not be stored."""
         name, source = load.name, load.source
-        layout = Layout.of(self.key, self.partition_by, load.is_partial)
+        layout = Layout.of(
+            self.key, self.partition_by, load.is_partial, self.options.get("timezone")
+        )
         if self.evolve and any(self.options.get(option) for option in NOT_WITH_EVOLVE):
             raise ValueError(f"evolve excludes the options {' and '.join(NOT_WITH_EVOLVE)}")
         is_asked = bool(self.create or self.evolve or layout.key or layout.partition_by)
@@ -74,7 +77,7 @@ class Preparation:
         """Evolves the table, and makes the input check its batches against the result."""
         check = _BatchCheck(name, table, self)
         may_object = self.evolve or any(map(check.takes_numbers_as_text, source.schema))
-        state = _label_state(http, name, label) if label is not None and may_object else None
+        state = _free_label(http, name.db, label) if label is not None and may_object else None
         if state in ("COMMITTED", "VISIBLE"):
             return
         if self.evolve and state != "PRECOMMITTED":
@@ -90,9 +93,14 @@ class Preparation:
         source.before_sending = check.apply
 
 
-def _label_state(http: Transport, name: TableName, label: str) -> str:
-    target = route(name.db, "get_load_state", label=label)
-    return str(http.retry(f"look up label {label!r}").run(lambda: http.call("GET", target)))
+def _free_label(http: Transport, db: str, label: str) -> str:
+    """Aborts an earlier attempt under the label if it is preemptible, and returns the label's state."""
+
+    def attempt() -> str:
+        state = str(http.call("GET", route(db, "get_load_state", label=label)))
+        return "ABORTED" if state == "PRECOMMITTED" and preempt(http, db, label=label) else state
+
+    return http.retry(f"look up label {label!r}").run(attempt)
 
 
 def _may_have_numbers(source: Input) -> bool:

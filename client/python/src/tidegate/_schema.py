@@ -18,8 +18,6 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import types
 
-from ._http import log
-
 INTEGERS = {8: "TINYINT", 16: "SMALLINT", 32: "INT", 64: "BIGINT", 128: "DECIMAL(20,0)"}
 DECIMAL_DIGITS_MAX = 38
 # As in formats/text/type_guess.c: a DECIMAL of 8 bytes if 3 digits are spare, or else 9 spare digits.
@@ -88,6 +86,7 @@ class Layout(NamedTuple):
     key: list[str]  # of a UNIQUE table; empty for a DUPLICATE table
     partition_by: str | None  # the column whose days are the partitions
     is_partial: bool  # the table must accept partial updates
+    has_days_of_utc: bool  # the user has given the load that zone
 
     @classmethod
     def of(
@@ -95,11 +94,12 @@ class Layout(NamedTuple):
         key: str | Sequence[str] | None,
         partition_by: str | None = None,
         is_partial: bool = False,
+        zone: object = None,
     ) -> "Layout":
         if not isinstance(partition_by, str | None):
             raise TypeError(f"partition_by must be the name of one column, not {partition_by!r}")
         columns = key.split(",") if key and isinstance(key, str) else list(key or ())
-        return cls(columns, partition_by, is_partial)
+        return cls(columns, partition_by, is_partial, str(zone).upper() == "UTC")
 
     def has_column(self, name: str) -> bool:
         return name.lower() in map(str.lower, [*self.key, self.partition_by or ""])
@@ -277,12 +277,12 @@ def _partition_column(
             f"{failure} has the type {given[day].field.type}; cast it to a date or a timestamp, or "
             "name another column"
         )
-    if kinds[day].startswith("TIMESTAMP"):
-        log.warning(
-            "column %r has instants, so each partition of %s is a day of UTC; to replace the days "
-            "of another zone, partition by a column of dates",
-            given[day].name,
-            name,
+    # A batch with the day of another zone would overwrite most of a neighbouring partition.
+    if kinds[day].startswith("TIMESTAMP") and not layout.has_days_of_utc:
+        raise ValueError(
+            f"{failure} has times with a zone, so each partition would be a day of UTC; if your "
+            'batches hold whole days of UTC, pass timezone="UTC", and otherwise partition by a '
+            "column of dates"
         )
     return day
 

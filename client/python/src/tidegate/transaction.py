@@ -16,10 +16,11 @@ For that comparison, a transaction with the user's label sends the digest of all
 
 import contextlib
 import dataclasses
+import functools
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from types import TracebackType
-from typing import Any, Literal, Self
+from typing import Any, Literal, Self, TypeVar
 
 import pyarrow as pa
 
@@ -42,6 +43,7 @@ from ._scan import Scan
 from ._schema import TableName
 from .errors import AlreadyCommittedError, Error, InputConsumedError, RequestError
 
+T = TypeVar("T")
 State = Literal["open", "precommitted", "committed", "aborted", "unknown"]
 
 CLEANUP_S = 5  # for the abort after an error, which should not delay the exception for long
@@ -49,6 +51,7 @@ REASON_CHARS_MAX = 200  # that the server keeps of the reason for an abort
 # Doris's protocol reports these only in its messages.
 ALREADY = re.compile(r"transaction \[\d+\] is already (\w+)")
 TOO_FEW_REPLICAS = "Failed to commit txn"
+NOT_WRITTEN = " does not write table "  # in the refusal of a read
 
 
 class Transaction:
@@ -147,12 +150,15 @@ class Transaction:
         self.state = "precommitted"
 
     def read(self, table: str, **options: Any) -> pa.Table:
-        """Returns a table as it would be if the precommitted transaction committed now."""
-        return _read.fetch(self._http, self._name(table), "_scan", self._own_rows(options))[0]
+        """Returns a table as it would be if the precommitted transaction committed now. A table that
+        the transaction does not load is read as committed."""
+        return self._read_any(
+            table, options, lambda name, given: _read.fetch(self._http, name, "_scan", given)[0]
+        )
 
     def scan(self, table: str, **options: Any) -> Scan:
         """Like `read`, but returns the rows as they arrive. See `Client.scan`."""
-        return Scan(self._http, self._name(table), self._own_rows(options))
+        return self._read_any(table, options, functools.partial(Scan, self._http))
 
     def diff(self, table: str, **options: Any) -> pa.Table:
         """Returns the rows that the precommitted transaction would insert, update or delete."""
@@ -220,6 +226,19 @@ class Transaction:
         self._require("read", "precommitted")
         return {**options, "txn_id": self.id}
 
+    def _read_any(
+        self, table: str, options: dict[str, Any], read: Callable[[TableName, dict[str, Any]], T]
+    ) -> T:
+        """Reads a table with the transaction's rows, if it has any. Only the server knows that,
+        because other clients can add loads by the transaction's id."""
+        name = self._name(table)
+        try:
+            return read(name, self._own_rows(options))
+        except RequestError as error:
+            if NOT_WRITTEN not in str(error) or any(load.name == name for load in self._loads):
+                raise
+        return read(name, options)
+
     def _start(self) -> int:
         """Begins the transaction, unless it has begun, and returns its id."""
         if self._id is None:
@@ -242,7 +261,7 @@ class Transaction:
             self._begin()
             return
         except LabelInUse as holder:
-            if not preempt(self._http, self.db, holder.txn_id):
+            if not preempt(self._http, self.db, txn_id=holder.txn_id):
                 raise
         self._begin()
 
