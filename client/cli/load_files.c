@@ -45,12 +45,11 @@ struct file_load {
     size_t count; /* of open files */
     struct input_paths paths;
     char derived_label[LABEL_BYTES];
-    char digest
-        [INPUT_DIGEST_BYTES]; /* for a label of the user's, which does not say what the input was */
-    uint64_t pipe_id;         /* random; stands for a pipe in a derived label */
-    uint64_t created_us;      /* of the table */
-    char table_zone[NAME_BYTES];  /* "" if it has none, or the user chose a zone */
-    char table_exact[NAME_BYTES]; /* its property, which overrides flags; "" if it has none */
+    char digest[INPUT_DIGEST_BYTES]; /* only with a label of the user's */
+    uint64_t pipe_id;                /* random; stands for a pipe in a derived label */
+    uint64_t created_us;             /* of the table */
+    char table_zone[NAME_BYTES];     /* "" if it has none, or the user chose a zone */
+    char table_exact[NAME_BYTES];    /* its property, which overrides flags; "" if it has none */
     struct evolution evolution;
     uint64_t watched_us; /* from undo_ddl_watch, or 0 */
     bool is_overtaken; /* with --evolve: someone else has created or altered the table meanwhile */
@@ -307,8 +306,11 @@ static void leave_out_empty_columns(struct file_load *job, const struct table_la
     for (uint32_t i = 0; i < job->columns.count; i++)
         if (job->columns.is_left_out[i])
             fprintf(stderr,
-                    "notice: column %s has no values, so it is left out until a load has some\n",
-                    job->columns.names[i]);
+                    "notice: column %s has no values, so it is left out until a load has some%s\n",
+                    job->columns.names[i],
+                    job->options->checks.count > 0
+                        ? "; if a check names it, add it with ALTER TABLE"
+                        : "");
 }
 
 /* Refuses to partition by instants unless the user has confirmed that the days are those of UTC. A file
@@ -930,10 +932,11 @@ static int begin_load(struct file_load *job)
     struct destination *d = &job->destination;
     int err = 0;
 
+    d->is_preemptible = !options->two_phase;
+    d->cancels_open = options->two_phase || options->label == NULL;
     /* The label is freed first, because a table does not evolve for a label that is in use. */
     if (job->survey.evolution != NULL && (err = destination_free_label(d)) == 0)
         err = evolve_table(job);
-    d->is_preemptible = precommits_for_checks(options) && !options->two_phase;
     return err != 0 ? err : destination_begin(d);
 }
 

@@ -25,8 +25,8 @@ struct column_list {
     bool is_key[COLUMNS_MAX];    /* of an existing table */
     /* Later files find it by position, because its field has no name or shares it with another. */
     bool is_positional[COLUMNS_MAX];
-    bool is_left_out
-        [COLUMNS_MAX]; /* it is new, and is not created; see column_list_leave_out_empty */
+    /* It is new, and is not created; see column_list_leave_out_empty. */
+    bool is_left_out[COLUMNS_MAX];
     struct type_guess types[COLUMNS_MAX];
 };
 

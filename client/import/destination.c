@@ -354,13 +354,15 @@ int destination_free_label(struct destination *d)
         err = preempt(d, &state);
     if (err != 0 || txn_state_is_committed(state))
         return err != 0 ? err : TG_EXISTS;
-    if (state == TXN_PRECOMMITTED)
+    if (state == TXN_PRECOMMITTED || (state == TXN_PREPARE && !d->cancels_open))
         return tg_fail(
             &d->msg, TG_REFUSED,
-            "nothing was loaded: label %s is precommitted, and waits for its client or "
-            "for a review; if its rows can be discarded, run `tidegate txn abort --db %s "
-            "--label %s`, and then this command again",
-            d->label, d->db, d->label);
+            "nothing was loaded: label %s belongs to %s; if its rows can be discarded, run "
+            "`tidegate txn abort --db %s --label %s`, and then this command again",
+            d->label,
+            state == TXN_PREPARE ? "an open transaction of another client"
+                                 : "a precommit that waits for its client or a review",
+            d->db, d->label);
     snprintf(route, sizeof route, "_cancel?label=%s", d->label);
     return state == TXN_PREPARE ? call(d, "POST", NULL, route, &data) : 0;
 }

@@ -24,6 +24,9 @@ struct destination {
     const char *label;
     const char *digest;  /* of the input, for the precommit and the commit; may be NULL */
     bool is_preemptible; /* the next attempt under the label may abort the transaction */
+    /* An earlier run may have left an open transaction that is not preemptible, and no other client is
+     * expected to use the label. */
+    bool cancels_open;
     bool was_preempted;  /* set by destination_abort */
     uint64_t txn;        /* set by destination_begin */
     bool lacks_database; /* set by destination_columns */
@@ -59,15 +62,15 @@ int destination_create(struct destination *destination, const char *statement);
 int destination_alter(struct destination *destination, const char *statement);
 /* The creation time distinguishes the table from a dropped one of the same name. */
 int destination_created_us(struct destination *destination, uint64_t *created_us);
-/* Aborts the transaction that an interrupted run has left under the label, if it is preemptible or has
- * not precommitted. TG_EXISTS if the label has committed, however long ago, and TG_REFUSED if it stays
- * precommitted. */
+/* Aborts the transaction that an interrupted run has left under the label, if it is preemptible, or
+ * with cancels_open if it has not precommitted. TG_EXISTS if the label has committed, however long ago, and TG_REFUSED if it stays
+ * in use. */
 int destination_free_label(struct destination *destination);
 /* Frees the label in that way, and begins a transaction. */
 int destination_begin(struct destination *destination);
-/* The same result without a transaction, where a precommitted label also counts as used, and with an
- * empty one that is committed. */
+/* TG_EXISTS if the label is committed or precommitted. */
 int destination_check_unused(struct destination *destination);
+/* Commits an empty transaction under the label. Errors are those of destination_begin. */
 int destination_take_label(struct destination *destination);
 /* TG_REFUSED if is_from_backup, because labels that are derived from the creation time then differ. */
 int destination_check_unrestored(struct destination *destination);

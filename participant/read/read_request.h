@@ -95,8 +95,8 @@ struct read_terms {
     int rules;                       /* likewise */
     struct buf from, to;             /* encoded keys: owned */
     struct read_condition condition; /* not for changes; owns only `where` */
-    bool
-        needs_filter; /* `condition` is only a part of the request's, which a read_filter must apply */
+    /* `condition` is only a part of the request's, which a read_filter must apply. */
+    bool needs_filter;
     uint32_t tablet_count;
     uint32_t *tablets;     /* indexes of the point's tablets that can hold matching rows; owned */
     struct time_zone zone; /* the request's, or else the table's if the read needs one */

@@ -187,7 +187,7 @@ bool insertion_start(struct insertion *in)
     if (in->schema->exact != EXACT_OFF) { /* the table's rule overrides the session's */
         o->lenient = false;
         o->max_filter_ratio = 0;
-        in->ctx->refuses_losses |= in->insert->source == SQL_INSERT_QUERY;
+        in->ctx->is_strict_insert |= in->insert->source == SQL_INSERT_QUERY;
     }
     o->generates_for_zero &= declared_dialect(in->schema) == TABLE_DIALECT_MYSQL;
     if (unique != NULL)

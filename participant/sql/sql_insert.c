@@ -161,7 +161,7 @@ static void insert_query(struct insertion *in, struct sql_statement *statement)
     struct query q = {.in = in};
     struct sql_source_table descriptions[SQL_TABLES_MAX] = {{0}};
 
-    in->ctx->refuses_losses = !in->options.lenient;
+    in->ctx->is_strict_insert = !in->options.lenient;
     if (sql_tables_open(in->work, statement, q.tables, descriptions) &&
         (in->insert->creates || (insertion_open_table(in) && insertion_add_columns(in)))) {
         struct column_type targets[COLUMNS_MAX] = {{0}};

@@ -89,7 +89,7 @@ void table_times_convert(const struct table_times *times, const char *column,
 
         ctx->has_second_pass |= shift == SHIFT_AMBIGUOUS;
         /* A statement that stores the result would store another instant. */
-        if (shift != SHIFT_EXACT && ctx->refuses_losses)
+        if (shift != SHIFT_EXACT && ctx->is_strict_insert)
             sql_fail(ctx, TG_DATA_QUALITY,
                      "a value of TIMESTAMP column '%s' has no unique local time in %s; use time "
                      "zone %s",

@@ -265,8 +265,8 @@ static bool is_plain_function(const struct expr *e)
 {
     const char *names = e->function->names;
 
-    if (names ==
-        NULL) /* a cast; numbers are compared as DOUBLE if one of them is a FLOAT or DOUBLE */
+    /* A cast has no name. Numbers are compared as DOUBLE if one of them is a FLOAT or DOUBLE. */
+    if (names == NULL)
         return e->type.kind == TYPE_DOUBLE && e->args[0]->family <= CLASS_REAL;
     return !e->function->takes_set && ascii_list_has("= != < <= > >= <=> in like isnull not and or",
                                                      ' ', slice_of(names, strcspn(names, " ")));

@@ -26,7 +26,7 @@ struct sql_context {
     struct memory_account *account;
     struct time_zone zone;
     bool is_dry_run;       /* no SELECT outputs a row, so every scan that could run does */
-    bool refuses_losses;   /* a projection fails instead of making NULL of a value it cannot read */
+    bool is_strict_insert; /* a projection fails instead of making NULL of a value it cannot read */
     bool reads_precommit;  /* set by the parser; its programs have expr_program_refuse_losses */
     bool has_second_pass;  /* see struct expr_env */
     bool made_second_pass; /* likewise */

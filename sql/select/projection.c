@@ -147,7 +147,7 @@ bool projection_run(struct sql_context *ctx, struct projection *p, const struct 
     for (uint32_t i = 0; i < p->out.column_count && ctx->err == 0; i++) {
         const struct vector *result = evaluate(ctx, p, expr_at(&p->outputs, i), count);
 
-        if (result != NULL && ctx->refuses_losses)
+        if (result != NULL && ctx->is_strict_insert)
             check_losses(ctx, expr_at(&p->outputs, i), count);
         if (result != NULL)
             sql_check(ctx, vector_append_range(&p->out.columns[i], result, 0, count));

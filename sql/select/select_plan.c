@@ -184,6 +184,22 @@ static void check_ordered(const struct binder *b, const char *user, const struct
             user);
 }
 
+/* Refuses MIN and MAX of text in a query of a precommitted transaction. They choose by bytes, so a check
+ * such as min(price) < 0 would convert one value, and pass the others without judging them. */
+static bool check_converted(struct binder *b, const struct sql_node *call, const struct expr *e)
+{
+    const bool is_text = e != NULL && type_is_bytes(expr_type(e));
+
+    if (!is_text || !b->ctx->reads_precommit)
+        return true;
+    return sql_fail(
+        b->ctx, TG_INVALID,
+        "function '%s' would compare text by its bytes, which a query of a precommitted "
+        "transaction refuses; convert the text, as in %s(CAST(price AS DOUBLE)), or "
+        "compare it row by row",
+        call->text, call->text);
+}
+
 static bool add_aggregate(struct binder *b, const struct sql_node *call)
 {
     struct select_plan *plan = b->plan;
@@ -195,6 +211,7 @@ static bool add_aggregate(struct binder *b, const struct sql_node *call)
     const enum aggregate_kind kind = aggregate_kind_of(call);
     const bool selects_value = kind == AGGREGATE_MIN || kind == AGGREGATE_MAX;
     const struct schema_column *time = NULL, *uuid = NULL;
+    const bool is_extreme = selects_value && strcasestr(call->text, "any_value") == NULL;
     uint8_t zones = 0, more_digits = 0;
     for (uint32_t i = 0; i < call->count; i++) {
         struct expr *e =
@@ -209,13 +226,13 @@ static bool add_aggregate(struct binder *b, const struct sql_node *call)
         /* MIN and MAX compare an ENUM as text in MySQL too. */
         if (selects_value && declared_type_is_time(expr_declared(e)))
             time = expr_declared(e);
+        if (is_extreme && time == NULL && uuid == NULL && !check_converted(b, call, e))
+            return false;
         if (time != NULL || (kind == AGGREGATE_GROUP_CONCAT && i > 0))
             e = expr_sort_key(plan->arguments.program, e);
         if (!projection_add_output(b->ctx, &plan->arguments, e))
             return false;
     }
-    const bool is_extreme = kind == AGGREGATE_MAX ||
-                            (kind == AGGREGATE_MIN && strcasestr(call->text, "any_value") == NULL);
     for (uint32_t i = 0; i < call->count; i++)
         if (is_extreme || (kind == AGGREGATE_GROUP_CONCAT && i > 0))
             check_ordered(b, call->text, &plan->arguments, first + i);

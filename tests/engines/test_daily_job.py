@@ -31,7 +31,7 @@ try:
         txn.load("feed", frame, create=True, evolve=True, key="day,id", partition_by="day",
                  overwrite=True, partitions="*", shared_keys="refuse")
         txn.precommit()
-        assert txn.sql("{CHECK}").num_rows == 0
+        assert txn.sql("{CHECK}").num_rows == 0, "check failed"
 except tidegate.AlreadyCommittedError:
     pass
 """
@@ -66,10 +66,15 @@ def rows_of(day, random):
 
 
 def spoil(rows, day):
-    """Returns the rows with one fault. The first day's has the right types, because Python keeps the
+    """Returns the rows with one fault, and a part of its error. The first day's has the right types, because Python keeps the
     table that a failed load has created."""
-    faults = [{"price": "-7.00"}, {"price": "-$7.00"}, {"city": None}, {"id": rows[0]["id"]}]
-    return [*rows[:-1], rows[-1] | faults[day // 3 % len(faults)]]
+    fault, error = [
+        ({"price": "-7.00"}, "check failed"),
+        ({"price": "-$7.00"}, "-$7.00"),
+        ({"city": None}, "check failed"),
+        ({"id": rows[0]["id"]}, "rows share a key"),
+    ][day // 3 % 4]
+    return [*rows[:-1], rows[-1] | fault], error
 
 
 def comparable(names, rows):
@@ -98,9 +103,10 @@ def test_a_month(cluster, tmp_path, job):
             writer.writerows(rows)
         return path
 
-    def run(path, succeeds=True):
+    def run(path, error=None):
         result = subprocess.run(job(c, path), env=env, capture_output=True, text=True)
-        assert (result.returncode == 0) == succeeds, (path, result.stdout, result.stderr)
+        assert result.returncode == (error is not None), (path, result.stdout, result.stderr)
+        assert error is None or error in result.stderr.splitlines()[-1]
 
     def kill_during_the_checks(path):
         export.wait()  # its reads would reach the failpoint too
@@ -118,22 +124,22 @@ def test_a_month(cluster, tmp_path, job):
     for day in range(DAYS):
         rows, name = rows_of(day, random), f"day-{day}"
         if day % 3 == 0:
-            run(write(name, spoil(rows, day)), succeeds=False)
+            spoiled, error = spoil(rows, day)
+            run(write(name, spoiled), error)
         good[day] = write(name, rows)
         if day % 4 == 2:
             kill_during_the_checks(good[day])
         run(good[day])
         if day == 0:
             export.start()
-        if (
-            day % 5 == 4
-        ):  # a correction of an earlier day, and then a late repetition of its first run
+        # A correction of an earlier day is followed by a late repetition of that day's first run.
+        if day % 5 == 4:
             earlier = random.choice([d for d in good if good[d].stem == f"day-{d}"])
             first, corrected = good[earlier], rows_of(earlier, random)
             good[earlier] = write(f"day-{earlier}-corrected", corrected)
             run(good[earlier])
             run(first)
-            run(write(first.stem, corrected), succeeds=False)
+            run(write(first.stem, corrected), "has stored")
 
     expected = duckdb.read_csv([str(path) for path in good.values()], union_by_name=True)
     expected = comparable(expected.columns, expected.fetchall())

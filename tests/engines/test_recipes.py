@@ -175,3 +175,11 @@ def test_an_interrupted_read_fails_in_each_library(cluster):
         duckdb.from_arrow(pa.ipc.open_stream(partial)).count("*").fetchall()
     with pytest.raises((OSError, pl.exceptions.PolarsError)):
         pl.read_ipc_stream(partial)
+
+
+def test_failed_load_closes_its_relation(cluster):
+    client, session = tidegate.connect(cluster(1, 1).address()), duckdb.connect()
+    client.load("d.t", {"v": ["text"]}, create=True)
+    with pytest.raises(tidegate.RequestError, match="is text") as kept_error:
+        client.load("d.t", session.sql("SELECT range AS v FROM range(3000000)"))
+    assert client.load("d.t", session.sql("SELECT 'more' AS v")).rows == 1 and kept_error

@@ -153,6 +153,30 @@ def test_check_against_a_million_keys(c, tmp_path, column, key):
     assert "1 row\nk\n-2\n" in tool(c, "load", "d.orders", "orphan.csv", *flags, status=1)
 
 
+def test_check_of_the_extreme_of_a_text(c, tmp_path):
+    (tmp_path / "prices.csv").write_text("id,price\n1,2.50\n2,USD -7\n")
+    for query, reason in {
+        "SELECT min(price) m FROM p HAVING m < 0": "would compare text by its bytes",
+        "SELECT id FROM p WHERE (SELECT max(trim(price)) FROM p) > 9": "by its bytes",
+        "SELECT min(CAST(price AS DOUBLE)) m FROM p HAVING m < 0": "'USD -7' is not a valid",
+    }.items():
+        assert reason in tool(
+            c, "load", "d.p", "prices.csv", "--create", "--check", query, status=1
+        )
+
+
+def test_check_of_a_column_that_is_left_out(c, tmp_path):
+    (tmp_path / "empty.csv").write_text("k,v,w\n2,20,\n")
+    flags = "--evolve", "--check", "SELECT k FROM t WHERE w < 0"
+    assert "add it with ALTER TABLE" in tool(c, "load", "d.t", "empty.csv", *flags, status=1)
+
+
+def test_open_transaction_of_another_client_stays(c):
+    txn = c.begin("run")
+    assert "txn abort" in tool(c, "load", "d.t", "good.csv", "--label", "run", status=1)
+    c.commit(txn)
+
+
 def test_check_needs_select_priv(c):
     c.sql("CREATE USER loader IDENTIFIED BY 'pw'")
     c.sql("GRANT LOAD_PRIV ON d.t TO loader")
@@ -236,8 +260,10 @@ def test_preempted_run_fails_and_the_next_evolves_the_table(c, tmp_path):
     (tmp_path / "wide.csv").write_text("k,v,w\n3,30,7\n")
     with held_in_check(c, "good.csv", "--label", "run") as process:
         process.send_signal(signal.SIGSTOP)
-    assert "aborted an earlier" in tool(c, "load", "d.t", "wide.csv", "--evolve", "--label", "run")
-    process.send_signal(signal.SIGCONT)
+    try:
+        assert "aborted an earlier" in tool(c, "load", "d.t", "wide.csv", "--evolve", "-l", "run")
+    finally:
+        process.send_signal(signal.SIGCONT)
     code, output = outcome(process)
     assert code == 1 and "preempted by a later attempt" in output
     assert c.scan("t") == [["1", "10", "\\N"], ["3", "30", "7"]]

@@ -10,6 +10,7 @@ import json
 import math
 import os
 import sys
+import uuid
 from decimal import Decimal
 
 import pyarrow as pa
@@ -263,6 +264,23 @@ def test_next_attempt_evolves_the_table(client, t):
     assert client.read(t).to_pylist() == [{"k": 2, "s": None, "added": 0.5}]
 
 
+def test_lenient_load_after_its_alter_was_undone(client, t, monkeypatch):
+    def undo_and_send(*arguments, send=tidegate._load.Load.send, **options):
+        client.sql(f"RESTORE TABLE {t} VERSION 0")
+        return send(*arguments, **options)
+
+    monkeypatch.setattr("tidegate._load.Load.send", undo_and_send)
+    with pytest.raises(tidegate.RequestError, match="restored or dropped meanwhile"):
+        client.load(t, {"k": [1], "s": ["x"], "added": [2]}, evolve=True, exact=False)
+    assert keys(client, t) == []
+
+
+def test_evolve_makes_room_for_a_uuid(c, client):
+    t, value = new_table(c, "k INT, s VARCHAR(16)"), uuid.uuid4()
+    client.load(t, {"k": [1], "s": [value]}, evolve=True)
+    assert client.read(t)["s"].to_pylist() == [str(value)]
+
+
 def test_transaction_reads_other_tables(c, client, t):
     other, joined = new_table(c), new_table(c)
     client.load(other, frame(7))
@@ -274,20 +292,21 @@ def test_transaction_reads_other_tables(c, client, t):
             scan = txn.scan(table)
             for rows in txn.read(table), pa.table(scan), pa.table(scan):
                 assert rows["k"].to_pylist() == [key]
+        with pytest.raises(tidegate.RequestError, match="does not load that table"):
+            txn.read(other, where="s < 0")
 
 
 def test_timeline_has_the_reason_for_an_abort(c, client, t):
-    for is_precommitted in False, True:
-        with pytest.raises(ValueError), client.transaction("d") as txn:
+    for kind in ValueError, AssertionError:
+        with pytest.raises(kind), client.transaction("d") as txn:
             txn.load(t, frame(1))
-            if is_precommitted:
-                txn.precommit()
-            raise ValueError("prices\nbelow 0 €")
+            txn.precommit()
+            raise kind("prices\nbelow 0 €")
     with client.transaction("d") as txn:
         txn.load(t, frame(1))
         txn.abort("too few rows")
     reasons = [i["reason"] for i in c.status(f"/api/d/{t[2:]}/_timeline")["instants"]]
-    assert reasons == ["too few rows", "ValueError: prices below 0 ?", "ValueError"]
+    assert reasons == ["too few rows", "AssertionError: prices below 0 ?", "ValueError"]
 
 
 def test_check_of_the_wrong_table(c, client, t):

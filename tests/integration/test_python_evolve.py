@@ -3,6 +3,7 @@
 with the command."""
 
 import datetime
+import re
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from pathlib import Path
@@ -245,6 +246,12 @@ def test_records_keep_all_their_fields(client):
     with pytest.raises(tidegate.RequestError, match="'extra'"):
         client.load(table, [*records, {"k": 3, "extra": 1}])
     time = datetime.datetime(2026, 1, 2, 3)
-    for first, second in (1, "a"), (time.date(), time), (time, time.replace(tzinfo=datetime.UTC)):
+    for first, second in (1, "a"), (1.5, True), (time.date(), time), (time, time.astimezone()):
         with pytest.raises((TypeError, ValueError), match="column 'v'"):
             client.load("d.mixed", [{"v": first}, {"v": second}], create=True)
+
+
+@pytest.mark.convention
+def test_fields_of_the_change_feed_are_those_of_the_server():
+    source = (tide.SOURCE / "common/catalog/feed_field.c").read_text()
+    assert re.findall(r'{"(\w+)", FEED_FIELD', source) == tidegate._evolve.FEED_FIELDS

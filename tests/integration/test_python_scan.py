@@ -116,22 +116,11 @@ def test_pass_shows_no_expired_row(client):
     assert query(scan) == query(scan) == [2]
 
 
-def test_unread_scan_is_released(client, t, monkeypatch):
-    monkeypatch.setattr("tidegate._scan.UNREAD_S", 0)
-    opened, open_response = [], tidegate._read.open_response
-
-    def watched(*arguments):
-        response = open_response(*arguments)
-        opened.append(response.close.__self__)
-        return response
-
-    monkeypatch.setattr("tidegate._read.open_response", watched)
+def test_scan_that_was_closed_unread(client, t):
     scan = client.scan(t)
-    tide.wait_until("the response is closed", lambda: opened[0].closed)
+    scan.close()
     client.load(t, frame(3))
-    reader = pa.RecordBatchReader.from_stream(scan)
-    assert len(opened) == 1
-    assert len(reader.read_all()) == 2
+    assert len(pa.table(scan)) == 2
 
 
 def test_uses_of_a_reader(c, client, t, tmp_path):

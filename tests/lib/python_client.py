@@ -26,4 +26,4 @@ def reader(*frames):
 
 
 def keys(client, table):
-    return client.read(table, columns=["k"], order="key")["k"].to_pylist()
+    return sorted(client.read(table, columns=["k"])["k"].to_pylist())

@@ -4,7 +4,8 @@
  * A client asks for that after the load for which it ran the statement has been aborted. Others may
  * have begun to use the table since, so the checks and the change are one command. It removes no row
  * and no other statement's effect. It does remove the partitions that the cluster has added by itself
- * since the statement; those are empty, because the table has no later version. */
+ * since the statement; those are empty, because the table has no later version. Like any drop
+ * or restore, it leaves a view invalid that names the table or a removed column. */
 #include <inttypes.h>
 #include <string.h>
 

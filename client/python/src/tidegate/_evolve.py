@@ -82,6 +82,15 @@ def evolve(http: Transport, name: TableName, given: Sequence[Column], tolerance:
     raise _failure(name, "others kept changing its columns; repeat the load")
 
 
+def check_holds(
+    http: Transport, name: TableName, given: Sequence[Column], tolerance: Tolerance
+) -> None:
+    """Raises RequestError if the table would have to evolve again. Until a load has started, the
+    command `tidegate load` can undo an ALTER TABLE that this load relies on."""
+    if _plan(name, read_columns(http, name), given, tolerance):
+        raise _failure(name, "its columns were restored or dropped meanwhile; repeat the load")
+
+
 def is_hidden(column: str) -> bool:
     return column.upper().startswith(HIDDEN_PREFIX)
 

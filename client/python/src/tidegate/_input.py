@@ -11,7 +11,7 @@ import io
 import itertools
 import sys
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Protocol, TypeAlias
 
 import pyarrow as pa
@@ -30,6 +30,7 @@ class ArrowStream(Protocol):
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any: ...
 
 
+Batches: TypeAlias = Generator[pa.RecordBatch, None, None]
 Frame: TypeAlias = ArrowStream | Mapping[str, Any]
 Data: TypeAlias = Frame | Iterable[Frame] | Callable[[], Frame | Iterable[Frame]]
 
@@ -87,6 +88,7 @@ class Input:
             if isinstance(data, Iterator):
                 self._iterator = data
         batches = self._checking_start(_batches(data)) if is_function else _batches(data)
+        self._reading = batches
         first = next(batches, None)
         if first is None:
             raise InputConsumedError(
@@ -103,7 +105,7 @@ class Input:
             batches = map(self._digest.add, batches)
         self._unread = self._encode(batches)
 
-    def _checking_start(self, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    def _checking_start(self, batches: Batches) -> Batches:
         """Yields the batches of a function, unless they begin with other rows than at its first call.
         Such a function may continue to read a cursor or a file that was opened outside it."""
         for batch in batches:
@@ -135,6 +137,16 @@ class Input:
     def batches_in_memory(self) -> list[pa.RecordBatch] | None:
         """Returns all batches, or None if the input is a stream or a function."""
         return list(_batches(self._source)) if _is_in_memory(self._source) else None
+
+    @contextlib.contextmanager
+    def closing_on_error(self) -> Iterator[None]:
+        """Closes a stream that a failed load has read in part. The exception's traceback would keep
+        it open, and DuckDB runs no other query on its connection until then."""
+        try:
+            yield
+        except Exception:
+            self._reading.close()
+            raise
 
     def detach(self) -> None:
         """Releases the user's object, which may change once the load has returned."""
@@ -280,6 +292,10 @@ def _as_column(name: object, values: Any) -> Any:
             f"could not load column {name!r}: it mixes dates, times with a zone, times without "
             "one, or numbers; convert them to one of these"
         )
+    if pa.types.is_floating(array.type) and any(isinstance(value, bool) for value in values):
+        raise TypeError(
+            f"could not load column {name!r}: it mixes numbers and booleans; convert one of these"
+        )
     return array
 
 
@@ -357,7 +373,7 @@ def _with_widest_decimals(field: pa.Field) -> pa.Field:
     return field.with_type(kind)
 
 
-def _batches(data: Any) -> Iterator[pa.RecordBatch]:
+def _batches(data: Any) -> Batches:
     """Yields the record batches of the data. An empty one carries the schema of a frame or stream."""
     if isinstance(data, Scan):
         data = data.to_reader()

@@ -73,7 +73,7 @@ def _count_keys(http: Transport, txn_id: int, name: TableName) -> dict[str, Any]
         message = (
             f'nothing was loaded, because shared_keys="refuse" could not check {name}: {error}'
         )
-        raise RequestError(message, error.status, error.cause) from None
+        raise type(error)(message, error.status, error.cause) from None
 
 
 def _such_as(example: str | None) -> str:

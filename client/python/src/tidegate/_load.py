@@ -4,7 +4,7 @@
 import contextlib
 import re
 import uuid
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypeAlias
 
@@ -66,6 +66,8 @@ class Load:
             raise ValueError(f'exact must be True, False or "allow_rounding", not {exact!r}')
         self.name = name
         self.source = source
+        # Runs between the rows and the commit, and raises if the table is not as it was prepared.
+        self.check_table: Callable[[], None] | None = None
         self.keys = KeyReport(name, shared_keys)
         self._http = http
         self._progress = progress

@@ -17,7 +17,16 @@ from ._http import Transport, log, route
 from ._input import Input
 from ._label import preempt
 from ._load import Exact, Load
-from ._schema import Column, Layout, TableName, columns_of, folded, is_number, is_row_number
+from ._schema import (
+    Column,
+    Layout,
+    TableName,
+    columns_of,
+    folded,
+    identifier,
+    is_number,
+    is_row_number,
+)
 from .errors import RequestError
 
 TEXT_TYPES = ("CHAR", "VARCHAR", "STRING")  # as _schema reports them
@@ -51,7 +60,7 @@ class Preparation:
                     table = _sql.describe(http, name)
                 except RequestError:  # the load reports the missing table or privilege
                     return False
-                self._fit(http, name, table, source, label)
+                self._fit(http, load, table, label)
             return False
         table = _sql.describe(http, name, may_be_missing=self.create)
         if is_new := table is None:
@@ -59,7 +68,7 @@ class Preparation:
             table = _sql.describe(http, name)  # another client may have been first
         _sql.check_layout(http, name, table, layout)
         with _sql.reporting_new_table(name, is_new):
-            self._fit(http, name, table, source, label)
+            self._fit(http, load, table, label)
         return is_new
 
     def _new_columns(self, source: Input, layout: Layout) -> list[Column]:
@@ -71,10 +80,9 @@ class Preparation:
             for c in given
         ]
 
-    def _fit(
-        self, http: Transport, name: TableName, table: Any, source: Input, label: str | None
-    ) -> None:
+    def _fit(self, http: Transport, load: Load, table: Any, label: str | None) -> None:
         """Evolves the table, and makes the input check its batches against the result."""
+        name, source = load.name, load.source
         check = _BatchCheck(name, table, self)
         may_object = self.evolve or any(map(check.takes_numbers_as_text, source.schema))
         state = _free_label(http, name.db, label) if label is not None and may_object else None
@@ -88,7 +96,10 @@ class Preparation:
             tolerance = _evolve.Tolerance(
                 misfits=not self.exact or skips_bad_rows, rounding=self.exact == "allow_rounding"
             )
-            _evolve.evolve(http, name, columns_of(source.schema, batches), tolerance)
+            given = columns_of(source.schema, batches)
+            _evolve.evolve(http, name, given, tolerance)
+            if any(tolerance):  # an exact load fails by itself
+                load.check_table = lambda: _evolve.check_holds(http, name, given, tolerance)
             check = _BatchCheck(name, _sql.describe(http, name), self)
         source.before_sending = check.apply
 
@@ -144,8 +155,9 @@ class _BatchCheck:
                 raise RequestError(
                     f"could not load {self._name}: column {field.name!r} is text, but the input has "
                     f"numbers ({field.type}) for it, which would then sort and compare as text; "
-                    "cast them to strings if they are text, or else give the table a column of "
-                    "numbers. With evolve=True, a column is not created before it has values"
+                    "cast them to strings if they are text. If the column has no values that you need, "
+                    f"run ALTER TABLE {self._name.sql} DROP COLUMN {identifier(field.name)}, and "
+                    "load a frame with evolve=True"
                 )
 
     def _is_sent(self, batch: pa.RecordBatch, index: int) -> bool:

@@ -20,9 +20,10 @@ from ._http import Transient, Transport, route
 from ._schema import TableName
 from .errors import RequestError, UnavailableError
 
-UNREAD_S = 2  # for which the first response is kept open if nobody reads it
 BOUNDS = ("version", "as_of", "savepoint")
-STRINGS_AND_NAMES = re.compile(r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|`[^`]*`""", re.DOTALL)
+QUOTES_AND_COMMENTS = re.compile(
+    r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|`[^`]*`|/\*.*?\*/|(?:--\s|#)[^\n]*""", re.DOTALL
+)
 READS_THE_CLOCK = re.compile(
     r"\b(?:(?:current|utc)_(?:date|timestamp)|localtime(?:stamp)?)\b"
     r"|\b(?:now|curdate)\s*\(|\bunix_timestamp\s*\(\s*\)",
@@ -101,9 +102,6 @@ class _Passes:
         self._headers = first.headers  # that say what was read
         self._unread: _read.Response | None = first  # until a pass takes it, or it is released
         self._has_been_read = False
-        self._timer = threading.Timer(UNREAD_S, self.release_unread)
-        self._timer.daemon = True
-        self._timer.start()
 
     def release_unread(self) -> None:
         with self._lock:
@@ -111,7 +109,6 @@ class _Passes:
                 unread.close()
 
     def _take_unread(self) -> _read.Response | None:
-        self._timer.cancel()
         unread, self._unread = self._unread, None
         return unread
 
@@ -156,7 +153,7 @@ class _Passes:
         return response
 
     def _check_repeatable(self, expires: bool) -> None:
-        where = STRINGS_AND_NAMES.sub("", str(self._parameters.get("where", "")))
+        where = QUOTES_AND_COMMENTS.sub(" ", str(self._parameters.get("where", "")))
         if "limit" in self._parameters and self._parameters.get("order") != "key":
             raise self._unrepeatable('limit may select other rows; add order="key", or use read()')
         if READS_THE_CLOCK.search(where):

@@ -102,7 +102,7 @@ class Layout(NamedTuple):
         return cls(columns, partition_by, is_partial, str(zone).upper() == "UTC")
 
     def has_column(self, name: str) -> bool:
-        return name.lower() in map(str.lower, [*self.key, self.partition_by or ""])
+        return folded(name) in map(folded, [*self.key, self.partition_by or ""])
 
 
 class Column(NamedTuple):
@@ -267,7 +267,7 @@ def _partition_column(
     assert layout.partition_by is not None
     day = _find_column(given, "partition", layout.partition_by)
     failure = f"could not create table {name}: partition column {given[day].name!r}"
-    if layout.key and layout.partition_by.lower() not in map(str.lower, layout.key):
+    if layout.key and folded(layout.partition_by) not in map(folded, layout.key):
         raise ValueError(
             f"{failure} is not part of the key, so a key could have a row in each day; add it to "
             "key, or omit one of the two arguments"
@@ -357,7 +357,7 @@ def plain_values(array: pa.Array) -> pa.Array:
 def _find_column(given: Sequence[Column], role: str, column: str) -> int:
     names = [c.name for c in given]
     for i, name in enumerate(names):
-        if name.lower() == column.lower():
+        if folded(name) == folded(column):
             return i
     raise ValueError(f"{role} column {column!r} is not in the input, which has {names}")
 

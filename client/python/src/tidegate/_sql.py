@@ -76,8 +76,8 @@ def create_table(
 
 def check_layout(http: Transport, name: TableName, table: Any, layout: Layout) -> None:
     """Checks the key and the partitions that the user has named. `table` is from `describe`."""
-    actual = {c["name"].lower() for c in table["properties"] if not c["aggregation_type"]}
-    key = {column.lower() for column in layout.key}
+    actual = {folded(c["name"]) for c in table["properties"] if not c["aggregation_type"]}
+    key = set(map(folded, layout.key))
     if key and (table["keysType"], actual) != ("UNIQUE_KEYS", key):
         raise RequestError(
             f"table {name} exists, but its unique key is not ({', '.join(layout.key)}); "

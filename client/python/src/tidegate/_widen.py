@@ -8,6 +8,7 @@ hold, and only to a type that MODIFY COLUMN accepts.
 
 import contextlib
 import re
+import uuid
 from collections.abc import Callable, Iterator
 from decimal import Decimal, InvalidOperation
 from typing import NamedTuple
@@ -98,9 +99,12 @@ def widen_for_schema(kind: Scalar, declared: Scalar) -> Scalar:
 def widen_for_values(kind: Scalar, array: pa.Array, is_fixed: bool, on_misfit: OnMisfit) -> Scalar:
     """Returns the type that holds the values of the array, apart from those that it passes to
     `on_misfit`. With `is_fixed`, that is `kind`. Values of unrelated types are left to the load."""
+    is_uuid = isinstance(array.type, pa.UuidType)
     array = plain_values(array).drop_null()
     if len(array) == 0:
         return kind
+    if is_uuid and kind.name in TEXTS:  # it is stored as its text
+        array = pa.array([str(uuid.UUID(int=0))], pa.large_string())
     if kind.is_bytes:
         return _widen_bytes(kind, array, on_misfit)
     if kind.name in TIMES:

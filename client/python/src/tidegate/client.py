@@ -116,7 +116,7 @@ class Client:
                 "allow_rounding" lets digits of fractions be rounded. False converts as Doris does.
             shared_keys: What to do if rows of `data` share a unique key. "warn" logs a warning, but
                 can miss rows that are far apart. "refuse" finds all, and raises RequestError; the
-                load then runs as a transaction, with its default timeout. "allow" does neither.
+                load then runs as a transaction. "allow" does neither.
             progress: Whether to show a progress bar; by default, if standard error is a terminal.
             **options: Options of a Stream Load, such as overwrite=True or if_version=7.
 
@@ -130,11 +130,13 @@ class Client:
         name, source = TableName.parse(table), Input(data, has_digest=label is not None)
         load = Load(self._http, name, source, exact, progress, options, shared_keys)
         preparation = Preparation(create, key, partition_by, evolve, exact, options)
-        is_new = preparation.run(self._http, load, label)
-        with _sql.reporting_new_table(name, is_new):
-            if load.keys.refuses or (label is not None and not source.knows_digest):
-                return commit_in_transaction(self._http, load, label)
-            return load.commit(label)
+        with source.closing_on_error():
+            is_new = preparation.run(self._http, load, label)
+            with _sql.reporting_new_table(name, is_new):
+                sends_digest_last = label is not None and not source.knows_digest
+                if load.keys.refuses or load.check_table or sends_digest_last:
+                    return commit_in_transaction(self._http, load, label)
+                return load.commit(label)
 
     def transaction(
         self, db: str, *, label: str | None = None, timeout: int = 3600, if_unchanged: bool = False

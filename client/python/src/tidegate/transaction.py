@@ -89,13 +89,20 @@ class Transaction:
 
     @property
     def id(self) -> int:
-        """The server's id, which changes if the transaction has to start again."""
+        """The server's id, which changes if the transaction has to start again. Reading it begins
+        the transaction."""
         return self._start()
 
     def __enter__(self) -> Self:
         # Without a block, a precommit may be meant to outlive its process.
         if self._id is None:
             self._begin_headers["preemptible"] = "true"
+        else:
+            log.warning(
+                "transaction %r was used before its with block, so if this process is killed, the "
+                "next attempt cannot abort it",
+                self.label,
+            )
         self._start()
         return self
 
@@ -133,9 +140,10 @@ class Transaction:
             source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept, has_digest=not self._owns_label)
             load = Load(self._http, name, source, exact, progress, options, shared_keys)
             preparation = Preparation(create, key, partition_by, evolve, exact, options)
-            is_new = not self._is_repeated and preparation.run(self._http, load)
-            with _sql.reporting_new_table(name, is_new):
-                result = self._add(load)
+            with source.closing_on_error():
+                is_new = not self._is_repeated and preparation.run(self._http, load)
+                with _sql.reporting_new_table(name, is_new):
+                    result = self._add(load)
             source.detach()
         return result
 
@@ -237,6 +245,13 @@ class Transaction:
         except RequestError as error:
             if NOT_WRITTEN not in str(error) or any(load.name == name for load in self._loads):
                 raise
+        if (
+            options.get("where") is not None
+        ):  # it would take a value that it cannot convert for NULL
+            raise RequestError(
+                f"could not read {name} with where, because the transaction does not load that "
+                "table; filter the result, or use Client.read"
+            )
         return read(name, options)
 
     def _start(self) -> int:
@@ -252,6 +267,9 @@ class Transaction:
         response = self._http.retry(f"load {load.name}").run(self._send_loads)
         if self._is_repeated:
             return LoadResult(self.label, load.source.count_rows(), None, True, response)
+        if check_table := load.check_table:
+            load.check_table = None  # it refers to the user's data
+            check_table()
         return load_result(self.label, response)
 
     # Each of the next five makes one attempt, and raises Transient if it should be repeated.
@@ -357,8 +375,9 @@ class Transaction:
         """Tries to abort after an error. Unless a commit was sent, nothing commits even if this fails."""
         if self.state in ("committed", "aborted"):
             return
-        # After the precommit, the message names a check. An earlier one may quote a source's password.
-        is_of_check = self.state == "precommitted" and str(cause) != ""
+        # Whoever may read the loaded tables sees the reason. The message of an assertion names a check,
+        # but any other may quote a password, or the values of another table.
+        is_of_check = isinstance(cause, AssertionError) and str(cause) != ""
         reason = type(cause).__name__ + (f": {cause}" if is_of_check else "")
         retry = Retry(f"abort {self.label!r}", min(CLEANUP_S, self._http.retry_for))
         try:
@@ -381,7 +400,7 @@ class Transaction:
 
 def commit_in_transaction(http: Transport, load: Load, label: str | None) -> LoadResult:
     """Does what `Load.commit` does, for a load that needs a step between its rows and its commit: to
-    check its keys, or to send the digest of a stream."""
+    check its keys or its table, or to send the digest of a stream."""
     txn = Transaction(http, load.name.db, label, load.timeout, if_unchanged=False)
     try:
         with txn:
