@@ -108,7 +108,7 @@ target_link_options(tidegate-coordinator PRIVATE ${RAFT_SYNC_WRAP})
 # ---- participant --------------------------------------------------------------------------------
 tidegate_module(participant/link USES ${COMMON})
 
-tidegate_module(participant/storage/block   USES common/catalog FOREIGN dep_xxhash dep_lz4)
+tidegate_module(participant/storage/block   USES common/catalog FOREIGN dep_xxhash dep_lz4 dep_zstd)
 tidegate_module(participant/storage/store   USES participant/storage/block ${COMMON}
                                             FOREIGN dep_lmdb dep_zstd)
 tidegate_module(participant/storage/rowset  USES participant/storage/store)

@@ -160,7 +160,8 @@ static void measure(const char *name, struct vector *vectors, uint32_t count, ui
         double start = now();
         for (uint32_t at = 0; at < rows; at += block_rows) {
             uint32_t n = rows - at < block_rows ? rows - at : block_rows;
-            TG_CHECK(block_encode(encoder, columns, ids, count, at, n, &out) == 0);
+            TG_CHECK(block_encode(encoder, COMPRESSION_ZSTD, columns, ids, count, at, n, &out) ==
+                     0);
             ends[blocks++] = out.len;
         }
         double spent = now() - start;

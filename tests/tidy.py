@@ -44,10 +44,10 @@ LIBRARY_HEADERS = {
 # Allowed everywhere: the C library, POSIX, Linux, compiler intrinsics and the uthash headers.
 SYSTEM_HEADER = re.compile(
     r"""(sys|linux|netinet|arpa|net|sanitizer)/.*
-    | (assert|ctype|dirent|dlfcn|endian|errno|execinfo|fcntl|float|ftw|glob|iconv|ifaddrs|inttypes
-       |libgen|limits|link|locale|malloc|math|netdb|poll|pthread|pwd|sched|semaphore|setjmp|signal
-       |spawn|std\w+|strings?|sysexits|termios|time|ucontext|unistd|\w+intrin|arm_\w+|cpuid|uthash
-       |utlist|search|threads|unwind)\.h""",
+    | (assert|ctype|dirent|dlfcn|endian|errno|execinfo|fcntl|fenv|float|ftw|glob|iconv|ifaddrs
+       |inttypes|libgen|limits|link|locale|malloc|math|netdb|poll|pthread|pwd|sched|semaphore|setjmp
+       |signal|spawn|std\w+|strings?|sysexits|termios|time|ucontext|unistd|\w+intrin|arm_\w+|cpuid
+       |uthash|utlist|search|threads|unwind)\.h""",
     re.X,
 )
 DESTRUCTIVE_ADVICE = re.compile(

@@ -72,6 +72,9 @@ struct rowset_meta {
     /* If not 0, a row is ignored if its key has an image from a later version than this one. The
      * rowset then has rules. Feature level 2; see rule 27 (a revert gives way to later writes). */
     version_t unless_after;
+    /* enum compression, for compaction, which knows neither the table nor the feature level. Any value but
+     * COMPRESSION_UNSET shows that the cluster has reached level 5. */
+    uint8_t compression;
 };
 
 /* One tablet's rows in a shared block. They start where those of the previous range end. */

@@ -116,6 +116,13 @@ struct row_ttl {
 /* Stored. Read it with declared_dialect. */
 enum table_dialect { TABLE_DIALECT_IMPLIED, TABLE_DIALECT_DORIS, TABLE_DIALECT_MYSQL };
 
+/* How blocks are encoded. Stored. A run gets the highest value among the rowsets that it is made of. */
+enum compression {
+    COMPRESSION_UNSET, /* the encodings of feature level 4; from level 5 on, a load chooses zstd */
+    COMPRESSION_ZSTD,
+    COMPRESSION_LZ4 /* the encodings of level 5, except for zstd */
+};
+
 struct schema {
     uint32_t id;           /* 1 for a new table; increases with each change */
     uint8_t key_model;     /* enum key_model */
@@ -125,8 +132,9 @@ struct schema {
     atomic_uint *references;       /* to the columns; NULL if they are borrowed, or none */
     uint32_t next_column_id;
     struct row_ttl ttl;
-    uint8_t dialect; /* enum table_dialect; since feature level 3 */
-    uint8_t exact;   /* enum exactness, for every write; since feature level 4 */
+    uint8_t dialect;     /* enum table_dialect; since feature level 3 */
+    uint8_t exact;       /* enum exactness, for every write; since feature level 4 */
+    uint8_t compression; /* enum compression; never changes; since feature level 5 */
     bool merge_on_write;
     bool has_sequence;  /* so tombstones never expire */
     bool keeps_added;   /* only in a load's copy: its rowsets get RULE_KEEP_ADDED */

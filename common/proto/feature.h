@@ -18,6 +18,8 @@ enum { FEATURE_LEVEL_MIN = 4, FEATURE_LEVEL_MAX = 5 };
 enum feature {
     /* Tables count the values that their Stream Loads have truncated or stored as NULL. */
     FEATURE_LOST_VALUES = 5,
+    /* Blocks can have zstd frames, scaled floats and sparse columns. */
+    FEATURE_COMPRESSION = 5,
     /* The errors about an open transaction, some of which the state stores, warn of a commit by hand. */
     FEATURE_COMMIT_WARNING = 5,
     /* The finished loads of a client's open transaction are protected like precommitted ones. */

@@ -11,6 +11,7 @@
 #include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
 #include "formats/parquet/protocol.h"
+#include "participant/storage/block/rowset_block.h"
 
 enum {
     QUEUED_MS_UNREFUSED = 50 * 1000, /* the longest delay of a load that must not be refused */
@@ -96,7 +97,9 @@ static size_t minimum_memory(const struct load *load)
     const struct load_request *request = &load->request;
     const struct memory_budget *memory = load->pipeline.context->memory;
     const size_t text = MIN(text_bytes(request), LOAD_MEMORY_MIN);
-    size_t bytes = MIN(MEMORY_BASE_BYTES + MEMORY_PER_INPUT_BYTE * text, LOAD_MEMORY_MIN);
+    size_t bytes =
+        MIN(MEMORY_BASE_BYTES + MEMORY_PER_INPUT_BYTE * text + block_compressor_bytes(text),
+            LOAD_MEMORY_MIN);
 
     if (request->options->is_parquet && !request->is_empty)
         bytes += CONVERTER_MEMORY_MIN;

@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/knob.h"
 #include "common/catalog/row_key.h"
+#include "common/proto/feature.h"
 #include "participant/storage/store/rowset_store.h"
 
 enum {
@@ -96,6 +97,9 @@ static int open_writer(const struct tablet_router *r, tablet_id tablet,
     writer->meta.schema_id = r->plan->schema.id;
     writer->meta.load_no = r->plan->load_no;
     writer->meta.unless_after = r->unless_after;
+    if (writer->meta.compression == COMPRESSION_UNSET &&
+        level_has(r->plan->feature_level, FEATURE_COMPRESSION))
+        writer->meta.compression = COMPRESSION_ZSTD;
     /* Rules make reads and flushes look up the previous image of each key. */
     if (r->unless_after != 0 && writer->meta.rules.len == 0)
         buf_append_u8(&writer->meta.rules, RULE_REPLACE);
@@ -620,7 +624,8 @@ size_t tablet_router_headroom(const struct tablet_router *router)
 {
     const size_t largest = MIN(router->memory, memtable_limit(router));
 
-    return router->memory / 2 + 3 * largest + 4 * router->staged.memory;
+    return router->memory / 2 + 3 * largest + 4 * router->staged.memory +
+           block_compressor_bytes(tablet_router_memory(router));
 }
 
 /* Flushes the staged rows if the limit is exceeded, and then the largest memtables until no limit is. */

@@ -189,7 +189,7 @@ static int encode_rows(struct tablet_scan *cursor, const struct msg_read_tablet 
     if (message->digest)
         *digest = sum_hashes(columns, count, *rows);
     else
-        err = block_encode(encoder, columns, ids, count, 0, *rows, payload);
+        err = block_encode(encoder, COMPRESSION_UNSET, columns, ids, count, 0, *rows, payload);
     return err == 0 ? 0 : tg_fail(msg, err, "could not encode rows");
 }
 

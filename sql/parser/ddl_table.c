@@ -104,6 +104,13 @@ static bool is_schema_property(const char *name)
     return row_ttl_is_property(name) || strcasecmp(name, "exact") == 0;
 }
 
+/* Doris's other codecs are accepted without effect, and so is any codec in ALTER TABLE. */
+static bool chooses_compression(const struct statement *stmt, const char *name, const char *value)
+{
+    return stmt->kind != STATEMENT_ALTER_TABLE && strcasecmp(name, "compression") == 0 &&
+           (strcasecmp(value, "lz4") == 0 || strcasecmp(value, "zstd") == 0);
+}
+
 static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const char *name,
                           const char *value)
 {
@@ -120,6 +127,10 @@ static int apply_property(struct sql_lexer *lexer, struct statement *stmt, const
         set_exact(lexer, stmt, value);
     } else if (strcasecmp(name, "export") == 0) {
         set_export(lexer, stmt, value);
+    } else if (chooses_compression(stmt, name, value)) {
+        /* zstd is the default. Leaving it unset lets the statement run below feature level 5. */
+        stmt->schema.compression =
+            strcasecmp(value, "lz4") == 0 ? COMPRESSION_LZ4 : COMPRESSION_UNSET;
     } else if (ddl_tuning_is_property(name)) {
         ddl_no_effect(stmt, "%s", name);
     } else if (strcasecmp(name, DDL_BLOOM_PROPERTY) == 0) {

@@ -168,7 +168,7 @@ def test_files_level_off_and_shrink(cluster):
     c = cluster(1, 1, participant=["heartbeat_ms=50", "compaction_flush_rowsets=0"])
     node = c.participants[0]
     c.sql("CREATE DATABASE d")
-    c.create_table("t", "k INT, v STRING", "UNIQUE")
+    c.create_table("t", "k INT, v STRING", "UNIQUE", lz4=True)
 
     def file_bytes():
         return sum(path.stat().st_size for path in Path(node.data).glob("*/data.mdb"))

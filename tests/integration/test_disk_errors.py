@@ -83,7 +83,7 @@ def test_eio_is_fatal(cluster):
     # A background flush could hit the error, and end the node, while strace is still attaching.
     c = cluster(1, 3, participant=["compaction_flush_rowsets=0"])
     c.sql("CREATE DATABASE d")
-    c.create_table("t", "k INT, v STRING", buckets=2)
+    c.create_table("t", "k INT, v STRING", buckets=2, lz4=True)
     node, other = c.participants[0], c.participants[1]
     c.tool("stop", node.name)
     node.start()
@@ -118,7 +118,7 @@ def test_eio_is_fatal(cluster):
 def test_enospc_is_recoverable(cluster):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
-    c.create_table("t", "k INT, v STRING", buckets=1)
+    c.create_table("t", "k INT, v STRING", buckets=1, lz4=True)
     node = c.participants[0]
     rows = load_some(c, 0, 3, 1, node)
     for i, (path, lines) in enumerate(((INTENTS, 1), (META, 1000), (BLOCKS, 8000))):

@@ -69,8 +69,8 @@ def test_all_disks_full(cluster):
     c = cluster(1, 3)
     c.sql("CREATE DATABASE d")
     disks = [move_to_small_disk(node) for node in c.participants]
-    c.create_table("old", "k INT, v STRING", buckets=2)
-    c.create_table("new", "k INT, v STRING", buckets=2)
+    c.create_table("old", "k INT, v STRING", buckets=2, lz4=True)
+    c.create_table("new", "k INT, v STRING", buckets=2, lz4=True)
     body, old_rows = rows_of(0)
     for i in range(10):
         c.load_ok("old", body, {"column_separator": ","})
@@ -127,7 +127,7 @@ def test_clean_recovers_full_disk(cluster, key_model, buckets):
     # Cleaning may use a quarter of the reserve, and needs up to three copies of the 1 MiB it keeps.
     move_to_small_disk(node, reserve_mib=16)
     c.sql("CREATE DATABASE d")
-    c.create_table("t", "k INT, v STRING", key_model, buckets=buckets)
+    c.create_table("t", "k INT, v STRING", key_model, buckets=buckets, lz4=True)
     for _ in range(2):
         loads, stored = 0, b""
         while True:
@@ -152,7 +152,7 @@ def test_clean_recovers_full_disk(cluster, key_model, buckets):
 
 def fill_with_small_loads(c, table, until):
     """Loads rowsets that are small enough for the file `meta`."""
-    c.create_table(table, "k INT, v STRING", "UNIQUE", buckets=32)
+    c.create_table(table, "k INT, v STRING", "UNIQUE", buckets=32, lz4=True)
     for load in itertools.count():
         if until():
             return
@@ -172,7 +172,7 @@ def test_large_loads_get_the_space_of_small_ones(cluster):
     node = c.participants[0]
     move_to_small_disk(node)
     c.sql("CREATE DATABASE d")
-    c.create_table("big", "k INT, v STRING")
+    c.create_table("big", "k INT, v STRING", lz4=True)
     at_first = free_bytes(node)
     fill_with_small_loads(c, "small", lambda: meta_bytes(node) > 35 * MIB)
     purge(c, "small")
@@ -226,7 +226,7 @@ def test_one_disk_full(cluster):
     c.sql("CREATE DATABASE d")
     node = c.participants[0]
     move_to_small_disk(node)
-    c.create_table("t", "k INT, v STRING", buckets=2)
+    c.create_table("t", "k INT, v STRING", buckets=2, lz4=True)
     rows = 0
     for load in range(70):
         body, count = rows_of(load)
@@ -281,7 +281,7 @@ def test_full_host_does_not_stop_loads(cluster):
     disk = share_disk(coordinator, participant, 160 * MIB)
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT")
-    c.create_table("big", "k INT, v STRING")
+    c.create_table("big", "k INT, v STRING", lz4=True)
     c.make_leader(coordinator)
     with background.Loads(c, "t") as loads:
         # The participant stops long before the coordinator is at risk.
@@ -321,7 +321,7 @@ def test_purge_ends_outage_of_only_host(cluster):
     disk = share_disk(coordinator, participant, 200 * MIB)
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT")
-    c.create_table("big", "k INT, v STRING")
+    c.create_table("big", "k INT, v STRING", lz4=True)
     # A purged table keeps its rows until these two transactions are aborted.
     precommitted = c.precommit("big", b"1\tx\n")
     stalled = c.stall_load("big", "stalled", participant)

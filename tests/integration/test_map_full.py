@@ -68,14 +68,14 @@ def test_full_map_with_slow_scan(cluster):
     c = cluster(1, 1, participant=["meta_map_bytes=8m", f"blocks_map_bytes={MAP}"])
     node = c.participants[0]
     c.sql("CREATE DATABASE d")
-    c.create_table("t", "k INT, v STRING", "UNIQUE")
+    c.create_table("t", "k INT, v STRING", "UNIQUE", lz4=True)
     c.load_ok("t", batch(0, range(KEYS)), commas)
     scan = SlowScan(node.http, "t")
     assert scan.row()
     # 1. Write and drop more than the map holds. This fails if the open scan pins pages.
     churned = 0
     for i in range(tide.scale(12, 20, 80)):
-        c.create_table(f"churn{i}", "k INT, v STRING")
+        c.create_table(f"churn{i}", "k INT, v STRING", lz4=True)
         # Space becomes free only after garbage collection.
         body = batch(i, range(KEYS))
         c.load_eventually(f"churn{i}", body, {**commas, "label": f"churn{i}"})
@@ -113,7 +113,7 @@ def test_full_map_with_slow_scan(cluster):
     assert len(scan.rows) == KEYS
     assert versions(scan.rows) == {"000000"}
     # 4. Dropping and purging the table is enough to make loads work again.
-    c.create_table("other", "k INT, v STRING", "UNIQUE")
+    c.create_table("other", "k INT, v STRING", "UNIQUE", lz4=True)
     c.sql("DROP TABLE t FORCE", "d")
     c.sql("PURGE TABLE t", "d")
     c.load_eventually("other", batch(1, range(KEYS)), {**commas, "label": "after"})
@@ -129,7 +129,7 @@ def test_full_map_is_reported_and_can_be_raised(cluster):
     c = cluster(1, 1, participant=[f"blocks_map_bytes={MAP}"])
     node = c.participants[0]
     c.sql("CREATE DATABASE d")
-    c.create_table("t", "k INT, v STRING")
+    c.create_table("t", "k INT, v STRING", lz4=True)
 
     def used_percent():
         return node.metric("tidegate_store_map_used_percent")

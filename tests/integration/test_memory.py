@@ -74,7 +74,7 @@ def test_unsorted_load_larger_than_memory_is_read_and_compacted(cluster, model, 
     tide.request(c.address(), "POST", "/api/d/t/_compact?wait_ms=0")
     tide.wait_until(
         "the version is in a run",
-        lambda: c.participants[0].metric("tidegate_run_bytes") > rows * width / 2,
+        lambda: c.participants[0].metric("tidegate_run_bytes") > rows * width / 3,
         seconds=300,
     )
     assert list(map(int, c.sql(check)["data"][0])) == expected

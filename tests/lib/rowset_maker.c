@@ -87,8 +87,8 @@ static void write_block(struct making *m, uint32_t begin, uint32_t count, uint32
     struct buf last = BUF_INIT;
     size_t offset = m->content.len;
 
-    TG_CHECK(block_encode(m->encoder, m->columns, m->ids, m->column_count, begin, count,
-                          &m->content) == 0);
+    TG_CHECK(block_encode(m->encoder, COMPRESSION_UNSET, m->columns, m->ids, m->column_count, begin,
+                          count, &m->content) == 0);
     row_key_encode(m->columns, 1, begin, &first);
     row_key_encode(m->columns, 1, begin + count - 1, &last);
     TG_CHECK(rowset_meta_add_block(&m->meta, offset, (uint32_t)(m->content.len - offset), count,

@@ -809,13 +809,17 @@ class Cluster:
         assert (response["code"] != 0) == fails, f"{statement}: {response}"
         return response["data"]
 
-    def create_table(self, name, columns, key="DUPLICATE", buckets=1, replicas=0, db="d"):
-        """The first column is the key and the distribution column."""
+    def create_table(
+        self, name, columns, key="DUPLICATE", buckets=1, replicas=0, db="d", lz4=False
+    ):
+        """The first column is the key and the distribution column. With `lz4`, random text takes its
+        full size on disk."""
         first = columns.split()[0]
+        compression = ', "compression" = "lz4"' if lz4 else ""
         replicas = replicas or min(3, len(self.participants))
         self.sql(
             f"CREATE TABLE {name} ({columns}) {key} KEY({first}) DISTRIBUTED BY HASH({first}) "
-            f'BUCKETS {buckets} PROPERTIES ("replication_num" = "{replicas}")',
+            f'BUCKETS {buckets} PROPERTIES ("replication_num" = "{replicas}"{compression})',
             db,
         )
 

@@ -262,6 +262,8 @@ void table_text_print_properties(const struct table *table, enum zone_spelling s
                    table->schema.dialect == TABLE_DIALECT_MYSQL ? "mysql" : "doris");
     if (table->schema.exact != EXACT_OFF)
         buf_printf(out, ",\n\"exact\" = \"%s\"", exactness_name(table->schema.exact));
+    if (table->schema.compression == COMPRESSION_LZ4)
+        buf_append_str(out, ",\n\"compression\" = \"lz4\"");
     if (table->is_unexported)
         buf_append_str(out, ",\n\"export\" = \"false\"");
     print_ttl(table, spelling, out);

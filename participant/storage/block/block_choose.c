@@ -285,7 +285,7 @@ struct block_choice block_choose(const struct block_numbers *numbers, unsigned w
             base_cost = cost;
         }
     }
-    uint64_t best_cost = base_cost;
+    choice.cost = base_cost;
 
     if (numbers->runs <= n / 2) {
         uint64_t runs = numbers->runs;
@@ -293,10 +293,8 @@ struct block_choice block_choose(const struct block_numbers *numbers, unsigned w
         if (estimate < base_cost / 8 * 7) {
             unsigned length_bits = block_bitpack_width(find_runs(numbers, run_starts) - 1);
             uint64_t cost = runs * (bits + length_bits);
-            if (cost < base_cost / 8 * 7) {
-                choice = (struct block_choice){BLOCK_RLE, bits, length_bits, 0};
-                best_cost = cost;
-            }
+            if (cost < base_cost / 8 * 7)
+                choice = (struct block_choice){BLOCK_RLE, bits, length_bits, 0, cost};
         }
     }
     if (numbers->is_codes || n == 1)
@@ -305,8 +303,8 @@ struct block_choice block_choose(const struct block_numbers *numbers, unsigned w
     uint32_t step = n <= SAMPLES ? 1 : (uint32_t)(n / SAMPLES);
     if (n * measure_deltas(numbers, step, &min_delta) < base_cost / 4 * 3) {
         unsigned delta_bits = measure_deltas(numbers, 1, &min_delta);
-        if (delta_bits <= BLOCK_DELTA_BITS_MAX && n * delta_bits < best_cost / 8 * 7)
-            choice = (struct block_choice){BLOCK_DELTA, delta_bits, 0, min_delta};
+        if (delta_bits <= BLOCK_DELTA_BITS_MAX && n * delta_bits < choice.cost / 8 * 7)
+            choice = (struct block_choice){BLOCK_DELTA, delta_bits, 0, min_delta, n * delta_bits};
     }
     return choice;
 }

@@ -53,6 +53,7 @@ struct block_choice {
     unsigned bits;                /* of value - min, or of a difference for DELTA */
     unsigned length_bits;         /* RLE: of run length - 1 */
     uint64_t delta_min;           /* DELTA: the minimum delta, modulo 2^64 */
+    uint64_t cost;                /* the size of the values in bits, without headers */
 };
 
 /* Chooses for values of `width` bytes. For RLE, fills run_starts (numbers->runs + 1 entries). */

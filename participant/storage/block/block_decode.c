@@ -14,6 +14,8 @@
 #include "common/types/type_widen.h"
 #include "participant/storage/block/block_bitpack.h"
 #include "participant/storage/block/block_format.h"
+#include "participant/storage/block/block_frames.h"
+#include "participant/storage/block/block_scale.h"
 #include "participant/storage/block/rowset_block.h"
 
 struct block_decoder {
@@ -21,8 +23,9 @@ struct block_decoder {
     void *memory;
     uint64_t *run_values;
     uint32_t *run_lengths;
-    uint32_t *small;                         /* string lengths or dictionary codes */
-    struct buf dictionary;                   /* dictionary values, plus 16 bytes of padding */
+    uint32_t *small;       /* string lengths or dictionary codes */
+    struct buf sparse;     /* see present_rows */
+    struct buf dictionary; /* dictionary or decompressed values, plus 16 bytes of padding */
     uint32_t entry_at[BLOCK_DICTIONARY_MAX]; /* offsets in `dictionary` */
     uint32_t entry_len[BLOCK_DICTIONARY_MAX];
 };
@@ -49,6 +52,7 @@ void block_decoder_close(struct block_decoder *decoder)
     if (decoder == NULL)
         return;
     memory_free(decoder->memory);
+    buf_close(&decoder->sparse);
     buf_close(&decoder->dictionary);
     free(decoder);
 }
@@ -120,6 +124,35 @@ static void select_runs(const struct block_decoder *decoder, struct block_window
             end += decoder->run_lengths[++run];
         decoder->small[i] = run;
     }
+}
+
+/* The block's row that is row `i` of the window. */
+static inline uint32_t window_row(struct block_window window, uint32_t i)
+{
+    return window.selected != NULL ? window.selected[i] : window.begin + i;
+}
+
+enum { COPY_BYTES = 16 /* fixed copy size for short values */ };
+
+/* Decompresses the wanted frames to their offsets in `to`. Errors are set in the cursor. */
+static void unpack_frames(const struct block_frames *frames, uint8_t *to, struct cursor *cursor)
+{
+    const int err = cursor->err == 0 ? block_frames_unpack(frames, to) : 0;
+
+    if (err != 0)
+        cursor_fail(cursor, err);
+}
+
+/* Like unpack_frames, into decoder->dictionary. The bytes of the other frames are undefined. */
+static struct slice unpack_to_scratch(struct block_decoder *decoder,
+                                      const struct block_frames *frames, struct cursor *cursor)
+{
+    buf_clear(&decoder->dictionary);
+    uint8_t *all = buf_extend(&decoder->dictionary, frames->bytes + COPY_BYTES);
+    if (all == NULL)
+        cursor_fail(cursor, TG_NOMEM);
+    unpack_frames(frames, all, cursor);
+    return slice_of(all, all != NULL ? frames->bytes : 0);
 }
 
 /* ---- fixed-width columns ---- */
@@ -199,6 +232,13 @@ static void select_runs(const struct block_decoder *decoder, struct block_window
     {                                                                                              \
         for (uint32_t i = 0; i < rows; i++)                                                        \
             to[i] = nulls[i] != 0 ? 0 : to[i];                                                     \
+    }                                                                                              \
+    static void spread##bytes(const uint8_t *nulls, uint32_t rows, uint32_t present, type *to)     \
+    {                                                                                              \
+        while (rows-- > 0) {                                                                       \
+            present -= nulls[rows] == 0;                                                           \
+            to[rows] = (type)(to[present] & -(type)(nulls[rows] == 0));                            \
+        }                                                                                          \
     }
 DECODE(1, any_i8)
 DECODE(2, any_i16)
@@ -380,6 +420,31 @@ static void decode_groups(struct block_window window, unsigned value_bits, uint6
     }
 }
 
+static void decode_plain_fixed(struct block_decoder *decoder, bool is_zstd,
+                               struct block_window window, size_t width, struct cursor *cursor,
+                               uint8_t *to)
+{
+    struct block_frames frames;
+
+    if (is_zstd) {
+        block_frames_open(&frames, cursor, window.rows * width);
+        if (cursor->err != 0)
+            return;
+        if (window.selected == NULL)
+            block_frames_want(&frames, window.begin * width, window.count * width);
+        for (uint32_t i = 0; window.selected != NULL && i < window.count; i++)
+            block_frames_want(&frames, window.selected[i] * width, width);
+    }
+    const struct slice plain = is_zstd ? unpack_to_scratch(decoder, &frames, cursor)
+                                       : cursor_bytes(cursor, window.rows * width);
+    if (cursor->err != 0)
+        return;
+    if (window.selected == NULL)
+        memcpy(to, plain.data + window.begin * width, window.count * width);
+    for (size_t i = 0; window.selected != NULL && i < window.count; i++)
+        memcpy(to + i * width, plain.data + window.selected[i] * width, width);
+}
+
 /* `base` is the number that the minimum is encoded as. */
 static void decode_numbers(struct block_decoder *decoder, const struct block_column *column,
                            struct block_window window, struct slice min, struct slice max,
@@ -391,14 +456,9 @@ static void decode_numbers(struct block_decoder *decoder, const struct block_col
     const uint8_t *packed;
 
     switch (column->encoding) {
-    case BLOCK_PLAIN: {
-        struct slice plain = cursor_bytes(cursor, (size_t)window.rows * width);
-        if (cursor->err == 0 && window.selected == NULL)
-            memcpy(to, plain.data + (size_t)window.begin * width, (size_t)window.count * width);
-        for (size_t i = 0; cursor->err == 0 && window.selected != NULL && i < window.count; i++)
-            memcpy(to + i * width, plain.data + (size_t)window.selected[i] * width, width);
+    case BLOCK_PLAIN:
+        decode_plain_fixed(decoder, (column->flags & BLOCK_ZSTD) != 0, window, width, cursor, to);
         return;
-    }
     case BLOCK_CONSTANT:
         if (memcmp(min.data, max.data, width) != 0)
             cursor_fail(cursor, TG_CORRUPT);
@@ -441,6 +501,53 @@ static void expand_times(uint32_t count, struct block_time_unit unit, any_i64 *v
         values[i] = block_time_expand((uint64_t)values[i], unit);
 }
 
+/* Copies the exceptions that are in the window to `to`. Each is a row and a value, and the rows ascend. */
+static void patch_exceptions(struct slice exceptions, struct block_window window, size_t width,
+                             struct cursor *cursor, uint8_t *to)
+{
+    uint32_t end = 0, next = 0;
+
+    for (size_t at = 0; at < exceptions.len; at += sizeof(uint16_t) + width) {
+        const uint32_t row = load_u16le(exceptions.data + at);
+
+        if (row < end || row >= window.rows) {
+            cursor_fail(cursor, TG_CORRUPT);
+            return;
+        }
+        end = row + 1;
+        if (window.selected == NULL)
+            next = row - window.begin; /* wraps for a row before the window */
+        while (next < window.count && window_row(window, next) < row)
+            next++;
+        if (next < window.count && window_row(window, next) == row)
+            memcpy(to + next * width, exceptions.data + at + sizeof(uint16_t), width);
+    }
+}
+
+/* Decodes the integers of a column with BLOCK_SCALED, and turns them into floats in place. */
+static void decode_scaled(struct block_decoder *decoder, const struct block_column *column,
+                          struct block_window window, struct cursor *cursor, uint8_t *to)
+{
+    const unsigned width = type_width(column->type);
+    const unsigned exponent = cursor_u8(cursor);
+    const struct slice min = cursor_bytes(cursor, width);
+    const size_t exception_count = cursor_u16le(cursor);
+    const struct slice exceptions =
+        cursor_bytes(cursor, exception_count * (sizeof(uint16_t) + width));
+    uint64_t base = 0;
+
+    if (exponent > BLOCK_EXPONENT_MAX)
+        cursor_fail(cursor, TG_CORRUPT);
+    if (cursor->err != 0)
+        return;
+    memcpy(&base, min.data, width);
+    decode_numbers(decoder, column, window, min, min, base, cursor, to);
+    if (cursor->err != 0)
+        return;
+    block_scale_decode(to, width, window.count, exponent);
+    patch_exceptions(exceptions, window, width, cursor, to);
+}
+
 /* Writes the window's values to `to` (count × width bytes). The cursor is past the nulls. */
 static void block_decode_fixed(struct block_decoder *decoder, const struct block_column *column,
                                struct block_window window, struct cursor *cursor, uint8_t *to)
@@ -454,6 +561,10 @@ static void block_decode_fixed(struct block_decoder *decoder, const struct block
         cursor_fail(cursor, TG_CORRUPT);
     if (cursor->err != 0)
         return;
+    if ((column->flags & BLOCK_SCALED) != 0) {
+        decode_scaled(decoder, column, window, cursor, to);
+        return;
+    }
     const struct block_time_unit unit = block_time_units[index];
     uint64_t base = 0;
     memcpy(&base, min.data, width < 8 ? width : 8);
@@ -468,7 +579,6 @@ static void block_decode_fixed(struct block_decoder *decoder, const struct block
 
 enum {
     ESTIMATE_BYTES_MAX = 256 * 1024, /* up to this size, reserve an upper bound */
-    COPY_BYTES = 16,                 /* fixed copy size for short values */
     LZ4_EXPANSION = 255,             /* LZ4's maximum ratio */
     LZ4_EXPANSION_SLACK = 64
 };
@@ -553,18 +663,55 @@ static int unpack_prefix(struct block_decoder *decoder, struct slice *stored, ui
     return 0;
 }
 
+/* The bytes of a plain column. */
+struct plain_bytes {
+    uint64_t sum; /* when decompressed */
+    bool is_lz4, is_zstd;
+    struct slice stored;        /* unless is_zstd */
+    struct block_frames frames; /* if is_zstd */
+};
+
+/* Consumes the rest of the column. Errors are set in the cursor. */
+static void open_plain(struct plain_bytes *plain, unsigned flags, uint64_t sum,
+                       struct cursor *cursor)
+{
+    plain->sum = sum;
+    plain->is_lz4 = (flags & BLOCK_LZ4) != 0;
+    plain->is_zstd = (flags & BLOCK_ZSTD) != 0;
+    plain->stored = slice_of(NULL, 0);
+    if (plain->is_zstd) {
+        block_frames_open(&plain->frames, cursor, sum);
+        return;
+    }
+    if (plain->is_lz4 && cursor_u32le(cursor) != sum)
+        cursor_fail(cursor, TG_CORRUPT);
+    plain->stored = cursor_bytes(cursor, cursor_left(cursor));
+    if (plain->is_lz4 ? sum > (uint64_t)plain->stored.len * LZ4_EXPANSION + LZ4_EXPANSION_SLACK
+                      : sum != plain->stored.len)
+        cursor_fail(cursor, TG_CORRUPT);
+}
+
 /* Appends `len` bytes from offset `skip` of the column into space reserved in `out`. */
-static int append_bytes(struct block_decoder *decoder, struct slice stored, bool is_lz4,
-                        uint64_t sum, uint64_t skip, uint64_t len, struct cursor *cursor,
-                        struct vector *out)
+static int append_bytes(struct block_decoder *decoder, struct plain_bytes *plain, uint64_t skip,
+                        uint64_t len, struct cursor *cursor, struct vector *out)
 {
     uint8_t *to = out->bytes + out->bytes_len;
-    if (is_lz4 && len == sum) {
-        if (!unpack(stored, sum, to))
+    struct slice stored = plain->stored;
+
+    if (plain->is_lz4 && len == plain->sum) {
+        if (!unpack(stored, len, to))
             cursor_fail(cursor, TG_CORRUPT);
         return 0;
     }
-    int err = is_lz4 ? unpack_prefix(decoder, &stored, sum, skip + len, cursor) : 0;
+    if (plain->is_zstd) {
+        block_frames_want(&plain->frames, skip, len);
+        if (len == plain->sum) {
+            unpack_frames(&plain->frames, to, cursor);
+            return 0;
+        }
+        stored = unpack_to_scratch(decoder, &plain->frames, cursor);
+    }
+    int err = plain->is_lz4 ? unpack_prefix(decoder, &stored, plain->sum, skip + len, cursor) : 0;
     if (err == 0 && cursor->err == 0 && len > 0)
         memcpy(to, stored.data + skip, len);
     return err;
@@ -580,9 +727,8 @@ static uint32_t sum_of(const uint32_t *lengths, size_t count)
 }
 
 /* The lengths of all rows are in decoder->small. */
-static int select_plain(struct block_decoder *decoder, struct slice stored, bool is_lz4,
-                        uint64_t sum, struct block_window window, struct cursor *cursor,
-                        struct vector *out)
+static int select_plain(struct block_decoder *decoder, struct plain_bytes *plain,
+                        struct block_window window, struct cursor *cursor, struct vector *out)
 {
     const uint32_t *lengths = decoder->small;
     uint32_t *offsets = decoder->run_lengths;
@@ -596,8 +742,15 @@ static int select_plain(struct block_decoder *decoder, struct slice stored, bool
     for (uint32_t i = 0; i < window.count; i++)
         wanted += lengths[window.selected[i]];
     int err = vector_reserve(out, window.count, wanted);
-    if (err == 0 && is_lz4)
-        err = unpack_prefix(decoder, &stored, sum, end, cursor);
+    struct slice stored = plain->stored;
+    if (err == 0 && plain->is_lz4)
+        err = unpack_prefix(decoder, &stored, plain->sum, end, cursor);
+    if (err == 0 && plain->is_zstd) {
+        for (uint32_t i = 0; i < window.count; i++)
+            block_frames_want(&plain->frames, offsets[window.selected[i]],
+                              lengths[window.selected[i]]);
+        stored = unpack_to_scratch(decoder, &plain->frames, cursor);
+    }
     if (err != 0 || cursor->err != 0)
         return err;
     uint8_t *to = out->bytes + out->bytes_len;
@@ -615,31 +768,26 @@ static int select_plain(struct block_decoder *decoder, struct slice stored, bool
     return 0;
 }
 
-static int decode_plain(struct block_decoder *decoder, bool is_lz4, struct block_window window,
+static int decode_plain(struct block_decoder *decoder, unsigned flags, struct block_window window,
                         const uint8_t *nulls, struct cursor *cursor, struct vector *out)
 {
     uint32_t *lengths = decoder->small;
     uint64_t sum = decode_lengths(cursor, window.rows, lengths);
-    if (is_lz4 && cursor_u32le(cursor) != sum)
-        cursor_fail(cursor, TG_CORRUPT);
-    struct slice stored = cursor_bytes(cursor, cursor_left(cursor));
-    if (is_lz4 ? sum > (uint64_t)stored.len * LZ4_EXPANSION + LZ4_EXPANSION_SLACK
-               : sum != stored.len)
-        cursor_fail(cursor, TG_CORRUPT);
+    struct plain_bytes plain;
+    open_plain(&plain, flags, sum, cursor);
     for (uint32_t i = 0; nulls != NULL && cursor->err == 0 && i < window.count; i++)
-        if (nulls[i] != 0 &&
-            lengths[window.selected != NULL ? window.selected[i] : window.begin + i] != 0)
+        if (nulls[i] != 0 && lengths[window_row(window, i)] != 0)
             cursor_fail(cursor, TG_CORRUPT);
     if (cursor->err != 0)
         return 0;
     if (window.selected != NULL)
-        return select_plain(decoder, stored, is_lz4, sum, window, cursor, out);
+        return select_plain(decoder, &plain, window, cursor, out);
     uint64_t skip = sum_of(lengths, window.begin);
     uint64_t wanted =
         window.count == window.rows ? sum : sum_of(lengths + window.begin, window.count);
     int err = vector_reserve(out, window.count, wanted);
     if (err == 0)
-        err = append_bytes(decoder, stored, is_lz4, sum, skip, wanted, cursor, out);
+        err = append_bytes(decoder, &plain, skip, wanted, cursor, out);
     if (err != 0 || cursor->err != 0)
         return err;
     uint32_t *ends = out->ends + out->rows;
@@ -650,34 +798,49 @@ static int decode_plain(struct block_decoder *decoder, bool is_lz4, struct block
     return 0;
 }
 
-/* Loads the dictionary into the decoder. Returns its entry count, or 0 on failure. */
-static uint32_t decode_entries(struct block_decoder *decoder, struct cursor *cursor)
+/* Loads the lengths and offsets of the dictionary's entries into the decoder, and sets *sum to their size.
+ * Returns their count, or 0 on failure. */
+static uint32_t decode_entries(struct block_decoder *decoder, struct cursor *cursor, uint64_t *sum)
 {
     uint32_t count = cursor_u16le(cursor);
     if (count == 0 || count > BLOCK_DICTIONARY_MAX)
         cursor_fail(cursor, TG_CORRUPT);
+    *sum = cursor->err == 0 ? decode_lengths(cursor, count, decoder->entry_len) : 0;
     if (cursor->err != 0)
         return 0;
-    uint64_t sum = decode_lengths(cursor, count, decoder->entry_len);
-    struct slice bytes = cursor_bytes(cursor, sum);
-    if (cursor->err != 0)
-        return 0;
-    /* Copy it to add padding: copy_value could otherwise read past the block. */
-    buf_clear(&decoder->dictionary);
-    uint8_t *copy = buf_extend(&decoder->dictionary, bytes.len + COPY_BYTES);
-    if (copy == NULL) {
-        cursor_fail(cursor, TG_NOMEM);
-        return 0;
-    }
-    if (bytes.len > 0)
-        memcpy(copy, bytes.data, bytes.len);
-    memset(copy + bytes.len, 0, COPY_BYTES);
     uint32_t at = 0;
     for (uint32_t i = 0; i < count; i++) {
         decoder->entry_at[i] = at;
         at += decoder->entry_len[i];
     }
     return count;
+}
+
+/* Copies the dictionary's values to add padding: copy_value could otherwise read past the block. */
+static void copy_entries(struct block_decoder *decoder, struct slice bytes, struct cursor *cursor)
+{
+    buf_clear(&decoder->dictionary);
+    uint8_t *copy = buf_extend(&decoder->dictionary, bytes.len + COPY_BYTES);
+    if (copy == NULL) {
+        cursor_fail(cursor, TG_NOMEM);
+        return;
+    }
+    if (bytes.len > 0)
+        memcpy(copy, bytes.data, bytes.len);
+    memset(copy + bytes.len, 0, COPY_BYTES);
+}
+
+/* Decompresses at least the dictionary's values that the window's codes refer to. */
+static void unpack_entries(struct block_decoder *decoder, struct block_window window,
+                           struct block_frames *frames, struct cursor *cursor)
+{
+    const uint32_t *codes = decoder->small;
+
+    if (window.count == window.rows)
+        block_frames_want(frames, 0, frames->bytes);
+    for (uint32_t i = 0; window.count < window.rows && i < window.count; i++)
+        block_frames_want(frames, decoder->entry_at[codes[i]], decoder->entry_len[codes[i]]);
+    (void)unpack_to_scratch(decoder, frames, cursor);
 }
 
 /* Nonzero if any code in the group is `count` or more. */
@@ -753,13 +916,22 @@ static uint64_t decoded_size(const struct block_decoder *decoder, uint32_t rows,
     return sum;
 }
 
-static int decode_dictionary(struct block_decoder *decoder, struct block_window window,
-                             const uint8_t *nulls, struct cursor *cursor, struct vector *out)
+static int decode_dictionary(struct block_decoder *decoder, bool is_zstd,
+                             struct block_window window, const uint8_t *nulls,
+                             struct cursor *cursor, struct vector *out)
 {
     uint32_t rows = window.count;
-    uint32_t count = decode_entries(decoder, cursor);
+    uint64_t sum;
+    uint32_t count = decode_entries(decoder, cursor, &sum);
+    struct block_frames frames;
+    if (is_zstd)
+        block_frames_open(&frames, cursor, sum);
+    else
+        copy_entries(decoder, cursor_bytes(cursor, sum), cursor);
     if (cursor->err == 0)
         decode_codes(decoder, window, count, cursor);
+    if (cursor->err == 0 && is_zstd)
+        unpack_entries(decoder, window, &frames, cursor);
     if (cursor->err != 0)
         return cursor->err == TG_NOMEM ? TG_NOMEM : 0;
     const uint32_t *codes = decoder->small;
@@ -794,11 +966,12 @@ static int block_decode_bytes(struct block_decoder *decoder, const struct block_
 {
     switch (column->encoding) {
     case BLOCK_PLAIN:
-        return decode_plain(decoder, (column->flags & BLOCK_LZ4) != 0, window, nulls, cursor, out);
+        return decode_plain(decoder, column->flags, window, nulls, cursor, out);
     case BLOCK_CONSTANT:
         return decode_constant(window.count, nulls, cursor, out);
     case BLOCK_DICTIONARY:
-        return decode_dictionary(decoder, window, nulls, cursor, out);
+        return decode_dictionary(decoder, (column->flags & BLOCK_ZSTD) != 0, window, nulls, cursor,
+                                 out);
     default:
         cursor_fail(cursor, TG_CORRUPT);
         return 0;
@@ -845,6 +1018,22 @@ static void expand_null_runs(struct block_window window, struct cursor *cursor, 
     }
 }
 
+/* Consumes the bitmap or the runs of a column with BLOCK_HAS_NULLS, and writes the window's flags. */
+static void expand_nulls(const struct block_column *column, struct block_window window,
+                         struct cursor *cursor, uint8_t *nulls)
+{
+    if ((column->flags & BLOCK_NULL_RUNS) != 0) {
+        expand_null_runs(window, cursor, nulls);
+        return;
+    }
+    struct slice bitmap = cursor_bytes(cursor, (window.rows + 7) / 8);
+    for (uint32_t i = 0; cursor->err == 0 && window.selected != NULL && i < window.count; i++)
+        nulls[i] = bitmap.data[window.selected[i] / 8] >> window.selected[i] % 8 & 1;
+    if (cursor->err == 0 && window.selected == NULL &&
+        !expand_bitmap(bitmap.data + window.begin / 8, window.count, nulls))
+        cursor_fail(cursor, TG_CORRUPT);
+}
+
 /* Writes the window's null flags to out->nulls. Sets *nulls to them if only some rows are null. */
 static int decode_nulls(const struct block_column *column, struct block_window window,
                         struct cursor *cursor, struct vector *out, const uint8_t **nulls)
@@ -856,16 +1045,8 @@ static int decode_nulls(const struct block_column *column, struct block_window w
     if (!out->has_nulls)
         return 0;
     uint8_t *to = out->nulls + out->rows;
-    if ((column->flags & BLOCK_NULL_RUNS) != 0) {
-        expand_null_runs(window, cursor, to);
-        *nulls = to;
-    } else if ((column->flags & BLOCK_HAS_NULLS) != 0) {
-        struct slice bitmap = cursor_bytes(cursor, (window.rows + 7) / 8);
-        for (uint32_t i = 0; cursor->err == 0 && window.selected != NULL && i < window.count; i++)
-            to[i] = bitmap.data[window.selected[i] / 8] >> window.selected[i] % 8 & 1;
-        if (cursor->err == 0 && window.selected == NULL &&
-            !expand_bitmap(bitmap.data + window.begin / 8, window.count, to))
-            cursor_fail(cursor, TG_CORRUPT);
+    if ((column->flags & BLOCK_HAS_NULLS) != 0) {
+        expand_nulls(column, window, cursor, to);
         *nulls = to;
     } else {
         memset(to, (column->flags & BLOCK_ALL_NULL) != 0, window.count);
@@ -881,6 +1062,106 @@ static void append_all_null(struct vector *out, uint32_t rows)
     }
     for (uint32_t i = 0; i < rows; i++)
         out->ends[out->rows + i] = (uint32_t)out->bytes_len;
+}
+
+static int decode_values(struct block_decoder *decoder, const struct block_column *column,
+                         struct block_window window, const uint8_t *nulls, struct cursor *cursor,
+                         struct vector *out)
+{
+    if (out->width == 0)
+        return block_decode_bytes(decoder, column, window, nulls, cursor, out);
+    uint8_t *to = out->fixed + (size_t)out->rows * out->width;
+    block_decode_fixed(decoder, column, window, cursor, to);
+    if (nulls != NULL && cursor->err == 0)
+        BY_WIDTH(out->width, clear, to, nulls, window.count);
+    return 0;
+}
+
+static uint32_t count_present(const uint8_t *nulls, size_t rows)
+{
+    uint32_t present = 0;
+
+    for (size_t i = 0; i < rows; i++)
+        present += nulls[i] == 0;
+    return present;
+}
+
+/* Translates a window of a sparse column into one of its encoded values. `nulls` is at the start of the
+ * column. decoder->sparse holds the selection, followed by the null flags of the whole block. */
+static int present_rows(struct block_decoder *decoder, const struct block_column *column,
+                        struct block_window window, struct cursor nulls,
+                        struct block_window *present)
+{
+    const size_t selected_bytes = window.count * sizeof(uint32_t);
+
+    buf_clear(&decoder->sparse);
+    uint8_t *scratch = buf_extend(&decoder->sparse, selected_bytes + window.rows);
+    if (scratch == NULL)
+        return TG_NOMEM;
+    uint32_t *selected = (uint32_t *)(void *)scratch;
+    uint8_t *all = scratch + selected_bytes;
+    expand_nulls(column, (struct block_window){.rows = window.rows, .count = window.rows}, &nulls,
+                 all);
+    if (nulls.err != 0)
+        return nulls.err;
+
+    uint32_t count = 0, before = 0, row = 0;
+    for (uint32_t i = 0; i < window.count; i++) {
+        const uint32_t next = window_row(window, i);
+
+        before += count_present(all + row, next - row);
+        row = next;
+        selected[count] = before;
+        count += all[row] == 0;
+    }
+    *present = (struct block_window){.rows = before + count_present(all + row, window.rows - row),
+                                     .count = count,
+                                     .selected = selected};
+    return 0;
+}
+
+/* Moves the ends of `present` strings to their rows. The first string begins at `start`. */
+static void spread_ends(const uint8_t *nulls, uint32_t rows, uint32_t present, uint32_t start,
+                        uint32_t *ends)
+{
+    while (rows-- > 0) {
+        ends[rows] = present > 0 ? ends[present - 1] : start;
+        present -= nulls[rows] == 0;
+    }
+}
+
+/* Decodes the values of a column with BLOCK_SPARSE, and moves them to the rows that are not null. */
+static int decode_sparse(struct block_decoder *decoder, const struct block *block,
+                         const struct block_column *column, struct block_window window,
+                         const uint8_t *nulls, struct cursor *cursor, struct vector *out)
+{
+    const uint32_t start = (uint32_t)out->bytes_len;
+    struct block_window present = {0};
+    int err = 0;
+
+    if (window.count == window.rows) {
+        present.rows = present.count = count_present(nulls, window.rows);
+    } else {
+        struct cursor whole;
+        cursor_init(&whole, block->data + column->offset, column->len);
+        err = present_rows(decoder, column, window, whole, &present);
+    }
+    if (err != 0 || present.rows == 0)
+        return err != 0 ? err : TG_CORRUPT;
+    if (present.count == 0) {
+        (void)cursor_bytes(cursor, cursor_left(cursor));
+        append_all_null(out, window.count);
+        return 0;
+    }
+    err = decode_values(decoder, column, present, NULL, cursor, out);
+    if (err != 0 || cursor->err != 0)
+        return err;
+    if (out->width == 0)
+        spread_ends(nulls, window.count, present.count, start, out->ends + out->rows);
+    else
+        BY_WIDTH(out->width, spread, out->fixed + (size_t)out->rows * out->width, nulls,
+                 window.count, present.count);
+    return 0;
 }
 
 static int decode_window(struct block_decoder *decoder, const struct block *block, uint32_t index,
@@ -904,15 +1185,12 @@ static int decode_window(struct block_decoder *decoder, const struct block *bloc
     const uint8_t *nulls;
     err = decode_nulls(&column, window, &cursor, out, &nulls);
     if (err == 0 && cursor.err == 0) {
-        uint8_t *to = out->width == 0 ? NULL : out->fixed + (size_t)out->rows * out->width;
         if ((column.flags & BLOCK_ALL_NULL) != 0)
             append_all_null(out, window.count);
-        else if (out->width == 0)
-            err = block_decode_bytes(decoder, &column, window, nulls, &cursor, out);
+        else if ((column.flags & BLOCK_SPARSE) != 0)
+            err = decode_sparse(decoder, block, &column, window, nulls, &cursor, out);
         else
-            block_decode_fixed(decoder, &column, window, &cursor, to);
-        if (out->width > 0 && nulls != NULL && cursor.err == 0)
-            BY_WIDTH(out->width, clear, to, nulls, window.count);
+            err = decode_values(decoder, &column, window, nulls, &cursor, out);
     }
     if (err == 0)
         err = cursor_finish(&cursor);

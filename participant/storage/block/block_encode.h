@@ -15,7 +15,8 @@ enum {
     DICTIONARY_SLOT_BITS = 13, /* at most half full */
     /* Small blocks get smaller scratch arrays, which saves page faults in small loads and reads. */
     ENCODER_ROWS_SMALL = 512,
-    DICTIONARY_SLOT_BITS_SMALL = 10
+    DICTIONARY_SLOT_BITS_SMALL = 10,
+    ZSTD_COLUMN_BYTES_MIN = 1024 /* a smaller frame is not worth the time to set it up */
 };
 
 /* A slot is in use if its generation is the encoder's, so slots need no clearing between
@@ -34,14 +35,16 @@ struct dictionary_entry {
 };
 
 struct block_encoder {
-    uint32_t rows; /* capacity of the arrays */
+    bool has_level5; /* the current block may have sparse columns and scaled floats */
+    bool has_zstd;   /* and zstd frames */
+    uint32_t rows;   /* capacity of the arrays */
     void *memory;
-    uint8_t *filled;      /* values with NULLs replaced; 16 bytes per row */
-    int64_t *wide;        /* 128-bit values that fit 64 bits, or times in a coarser unit */
+    uint8_t *filled;      /* values with NULLs replaced or left out; 16 bytes per row */
+    int64_t *wide;        /* 128-bit values that fit 64 bits, coarser times or scaled floats */
     int32_t *narrow;      /* see block_choose.h */
     uint32_t *run_starts; /* rows + 1 entries */
     uint64_t *run_values;
-    uint32_t *small; /* run or string lengths */
+    uint32_t *small; /* run or string lengths, or the rows of exceptions */
     void *lz4_state;
     unsigned slot_bits; /* log2 of the slot count; 0 until allocated */
     struct dictionary_slot *slots;

@@ -8,6 +8,7 @@
 #include "common/base/endian.h"
 #include "participant/storage/block/block_bitpack.h"
 #include "participant/storage/block/block_encode.h"
+#include "participant/storage/block/block_frames.h"
 
 enum {
     TRIAL_ROWS = 512,     /* rows sampled before committing to a dictionary */
@@ -202,22 +203,51 @@ static int block_encode_lengths(const struct block_encoder *encoder, uint32_t co
     return 0;
 }
 
+/* Appends `bytes` as zstd frames and sets BLOCK_ZSTD if that saves at least an eighth. */
+static int try_zstd(struct slice bytes, struct buf *out, struct block_encoded *encoded)
+{
+    const int err = block_frames_append(bytes, bytes.len - bytes.len / 8, out);
+
+    if (err == 0)
+        encoded->flags |= BLOCK_ZSTD;
+    return err == TG_LIMIT ? 0 : err;
+}
+
+/* Replaces the bytes from out->data[start] on with zstd frames, if try_zstd finds that worthwhile. */
+static int compress_tail(struct buf *out, size_t start, struct block_encoded *encoded)
+{
+    struct buf frames = BUF_INIT;
+    const int err = try_zstd(slice_of(out->data + start, out->len - start), &frames, encoded);
+
+    if ((encoded->flags & BLOCK_ZSTD) != 0) {
+        out->len = start;
+        buf_append(out, frames.data, frames.len);
+    }
+    buf_close(&frames);
+    return err;
+}
+
 /* Appends the entry count, lengths and bytes, followed by the codes. */
 static int append_dictionary(struct block_encoder *encoder, const struct block_numbers *codes,
-                             struct block_choice choice, struct buf *out)
+                             struct block_choice choice, struct buf *out,
+                             struct block_encoded *encoded)
 {
     buf_append_u16le(out, (uint16_t)encoder->entry_count);
     for (uint32_t i = 0; i < encoder->entry_count; i++)
         encoder->small[i] = encoder->entries[i].len;
     if (block_encode_lengths(encoder, encoder->entry_count, out) != 0)
         return TG_NOMEM;
+    const size_t start = out->len;
     for (uint32_t i = 0; i < encoder->entry_count; i++)
         buf_append(out, encoder->entries[i].bytes, encoder->entries[i].len);
+    if (encoder->has_zstd && out->len - start >= ZSTD_COLUMN_BYTES_MIN &&
+        compress_tail(out, start, encoded) != 0)
+        return TG_NOMEM;
     buf_append_u8(out, choice.encoding == BLOCK_RLE ? CODES_RUNS : CODES_PACKED);
     return block_encode_numbers(encoder, codes, &choice, out);
 }
 
-/* The size in bits without a dictionary, before LZ4. */
+/* The size in bits without a dictionary, before compression. */
 static uint64_t plain_cost(const uint32_t *lengths, uint32_t count, uint64_t bytes)
 {
     uint32_t min = lengths[0];
@@ -249,7 +279,11 @@ static uint64_t dictionary_cost(const struct block_encoder *encoder,
 static int append_bytes(struct block_encoder *encoder, struct slice bytes, struct buf *out,
                         struct block_encoded *encoded)
 {
-    if (bytes.len >= LZ4_BYTES_MIN) {
+    if (encoder->has_zstd && bytes.len >= ZSTD_COLUMN_BYTES_MIN) {
+        const int err = try_zstd(bytes, out, encoded);
+        if (err != 0 || (encoded->flags & BLOCK_ZSTD) != 0)
+            return err;
+    } else if (bytes.len >= LZ4_BYTES_MIN) {
         size_t limit = bytes.len - bytes.len / 8;
         if (buf_reserve(out, 4 + limit) != 0)
             return TG_NOMEM;
@@ -300,7 +334,7 @@ int block_encode_bytes(struct block_encoder *encoder, const struct vector *vecto
     }
     if (cost < (uint64_t)total * 8 || cost < plain_cost(encoder->small, count, total)) {
         encoded->encoding = BLOCK_DICTIONARY;
-        return append_dictionary(encoder, &codes, choice, out);
+        return append_dictionary(encoder, &codes, choice, out, encoded);
     }
     encoded->encoding = BLOCK_PLAIN;
     if (block_encode_lengths(encoder, count, out) != 0)

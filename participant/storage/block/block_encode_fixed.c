@@ -7,6 +7,14 @@
 #include "common/base/endian.h"
 #include "participant/storage/block/block_bitpack.h"
 #include "participant/storage/block/block_encode.h"
+#include "participant/storage/block/block_frames.h"
+#include "participant/storage/block/block_scale.h"
+
+enum {
+    SCALED_ROWS_MIN = 32,
+    SCALED_HEADER_BYTES = 3, /* the exponent and the count of exceptions */
+    ZSTD_SAMPLE_BYTES = 4096
+};
 
 /* Copies values, replacing each NULL with the previous value (or the first one), so that NULLs
  * neither widen the range nor break runs. At least one row is not NULL. */
@@ -255,6 +263,64 @@ static int choose_time_unit(struct block_encoder *encoder, const any_i64 *values
     return -1;
 }
 
+/* Appends floats as scaled integers and sets BLOCK_SCALED, unless that takes `cost` bits or more.
+ * Overwrites the scratch arrays that a block_numbers and a block_choice refer to. */
+static int try_scaled(struct block_encoder *encoder, const uint8_t *values, unsigned width,
+                      uint32_t count, uint64_t cost, struct buf *out, struct block_encoded *encoded)
+{
+    const int exponent = block_scale_choose(values, width, count);
+    if (exponent < 0)
+        return 0;
+    uint32_t *rows = encoder->small;
+    const uint32_t exceptions =
+        block_scale_encode(values, width, count, (unsigned)exponent, encoder->wide, rows);
+    if (exceptions > count / 2)
+        return 0;
+
+    struct block_numbers numbers;
+    block_numbers_load(&numbers, encoder->wide, width, count, encoder->narrow);
+    const struct block_choice choice = block_choose(&numbers, width, encoder->run_starts);
+    const uint64_t added_bytes =
+        SCALED_HEADER_BYTES + width + exceptions * (sizeof(uint16_t) + width);
+    if (choice.encoding == BLOCK_PLAIN || choice.cost + 8 * added_bytes >= cost)
+        return 0;
+
+    encoded->encoding = (uint8_t)choice.encoding;
+    encoded->flags |= BLOCK_SCALED;
+    buf_append_u8(out, (uint8_t)exponent);
+    buf_append(out, &numbers.min, width);
+    buf_append_u16le(out, (uint16_t)exceptions);
+    for (uint32_t i = 0; i < exceptions; i++) {
+        buf_append_u16le(out, (uint16_t)rows[i]);
+        buf_append(out, values + (size_t)rows[i] * width, width);
+    }
+    return choice.encoding == BLOCK_CONSTANT
+               ? out->err
+               : block_encode_numbers(encoder, &numbers, &choice, out);
+}
+
+/* Appends plain values as zstd frames and sets BLOCK_ZSTD, if that saves an eighth of `cost` bits. Hashes
+ * and floats with all their digits rarely compress, so a sample is tried first. */
+static int try_zstd(struct slice values, uint64_t cost, struct buf *out,
+                    struct block_encoded *encoded)
+{
+    const size_t limit = cost / 8 - cost / 64, start = out->len;
+    int err = 0;
+
+    if (values.len >= 4 * ZSTD_SAMPLE_BYTES) {
+        err = block_frames_append(slice_of(values.data, ZSTD_SAMPLE_BYTES),
+                                  limit * ZSTD_SAMPLE_BYTES / values.len, out);
+        out->len = start;
+    }
+    if (err == 0)
+        err = block_frames_append(values, limit, out);
+    if (err == 0) {
+        encoded->encoding = BLOCK_PLAIN;
+        encoded->flags |= BLOCK_ZSTD;
+    }
+    return err == TG_LIMIT ? 0 : err;
+}
+
 int block_encode_fixed(struct block_encoder *encoder, const struct vector *vector, uint32_t begin,
                        uint32_t count, bool has_nulls, struct buf *out,
                        struct block_encoded *encoded)
@@ -268,7 +334,7 @@ int block_encode_fixed(struct block_encoder *encoder, const struct vector *vecto
 
     __int128 range[2];
     struct block_numbers numbers;
-    struct block_choice choice = {.encoding = BLOCK_PLAIN};
+    struct block_choice choice = {.encoding = BLOCK_PLAIN, .cost = (uint64_t)count * width * 8};
     int unit = vector->type.kind == TYPE_DATETIME ? choose_time_unit(encoder, values, count) : -1;
     if (unit >= 0) {
         block_numbers_load(&numbers, encoder->wide, width, count, encoder->narrow);
@@ -295,8 +361,25 @@ int block_encode_fixed(struct block_encoder *encoder, const struct vector *vecto
         encoded->flags |= BLOCK_TIME_UNIT;
         buf_append_u8(out, (uint8_t)unit);
     }
+    const bool is_float = block_scale_applies(vector->type);
+    if (encoder->has_level5 && is_float && count >= SCALED_ROWS_MIN && choice.cost > 0) {
+        const int err = try_scaled(encoder, values, width, count, choice.cost, out, encoded);
+        if (err != 0 || (encoded->flags & BLOCK_SCALED) != 0)
+            return err;
+        block_numbers_load(&numbers, values, width, count, encoder->narrow);
+        choice = block_choose(&numbers, width, encoder->run_starts);
+    }
+    const struct slice plain = slice_of(values, (size_t)count * width);
+    /* Packing the bits of floats saves little more than their sign and exponent. */
+    const bool packs_badly =
+        choice.encoding == BLOCK_PLAIN || (is_float && choice.cost / 8 > plain.len / 2);
+    if (encoder->has_zstd && packs_badly && plain.len >= ZSTD_COLUMN_BYTES_MIN) {
+        const int err = try_zstd(plain, choice.cost, out, encoded);
+        if (err != 0 || (encoded->flags & BLOCK_ZSTD) != 0)
+            return err;
+    }
     if (choice.encoding == BLOCK_PLAIN)
-        buf_append(out, values, (size_t)count * width);
+        buf_append(out, plain.data, plain.len);
     else if (choice.encoding != BLOCK_CONSTANT)
         return block_encode_numbers(encoder, &numbers, &choice, out);
     return out->err;

@@ -57,6 +57,12 @@ enum { CODES_PACKED = 1, CODES_RUNS = 2 };
 
 enum { NULL_RUNS_HEADER_BYTES = 2, NULL_RUN_BYTES = 4 };
 
+enum {
+    BLOCK_FRAME_BYTES = 32 * 1024, /* of a zstd frame's content; only a column's last has less */
+    BLOCK_FRAMES_MAX = BLOCK_BYTES_MAX / BLOCK_FRAME_BYTES,
+    BLOCK_EXPONENT_MAX = 18 /* with BLOCK_SCALED */
+};
+
 /* With BLOCK_TIME_UNIT, a DATETIME is encoded as date << bits | units since midnight. The index in this
  * table is stored. */
 struct block_time_unit {

@@ -25,6 +25,15 @@
 #include "participant/storage/block/block_bitpack.h"
 #include "participant/storage/block/block_encode.h"
 #include "participant/storage/block/block_format.h"
+#include "participant/storage/block/block_scale.h"
+
+enum {
+    SPARSE_ROWS_MIN = 64,
+    SPARSE_NULL_SHARE = 8, /* a column is sparse if one row in so many is null */
+    /* Smaller blocks use LZ4. They come from small loads, which may run on the event loop, and are
+     * compressed together when they are packed. */
+    ZSTD_BLOCK_BYTES_MIN = 32 * 1024
+};
 
 struct block_encoder *block_encoder_open(void)
 {
@@ -124,6 +133,68 @@ static void append_bitmap(const uint8_t *nulls, uint32_t count, struct buf *out)
     }
 }
 
+static bool is_sparse(const uint8_t *nulls, uint32_t count)
+{
+    uint32_t null_count = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        null_count += nulls[i] != 0;
+    return count >= SPARSE_ROWS_MIN && null_count >= count / SPARSE_NULL_SHARE;
+}
+
+/* Copies the values that are not null, and returns their count. Inlined for each width. */
+static inline uint32_t gather_present(const uint8_t *values, const uint8_t *nulls, uint32_t count,
+                                      size_t width, uint8_t *to)
+{
+    uint32_t present = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        memcpy(to + present * width, values + i * width, width);
+        present += nulls[i] == 0;
+    }
+    return present;
+}
+
+/* Returns a view of the rows that are not null, which borrows from `vector` and encoder->filled. */
+static struct vector without_nulls(struct block_encoder *encoder, const struct vector *vector,
+                                   uint32_t begin, uint32_t count)
+{
+    const uint8_t *nulls = vector->nulls + begin;
+    const unsigned width = vector->width;
+    struct vector view = {.type = vector->type, .width = vector->width};
+
+    if (width > 0) {
+        const uint8_t *values = vector_fixed(vector, begin);
+
+        view.fixed = encoder->filled;
+        view.rows = width == 4   ? gather_present(values, nulls, count, 4, view.fixed)
+                    : width == 8 ? gather_present(values, nulls, count, 8, view.fixed)
+                                 : gather_present(values, nulls, count, width, view.fixed);
+        return view;
+    }
+    const uint32_t from = begin == 0 ? 0 : vector->ends[begin - 1];
+    bool null_has_bytes = false;
+
+    view.ends = (uint32_t *)(void *)encoder->filled;
+    view.bytes = vector->bytes == NULL ? NULL : vector->bytes + from;
+    for (uint32_t i = 0, previous = from; i < count; previous = vector->ends[begin + i++]) {
+        null_has_bytes |= (nulls[i] != 0) & (vector->ends[begin + i] != previous);
+        view.ends[view.rows] = vector->ends[begin + i] - from;
+        view.rows += nulls[i] == 0;
+    }
+    TG_CHECK(!null_has_bytes); /* they would become part of the next value */
+    return view;
+}
+
+static int encode_values(struct block_encoder *encoder, const struct vector *vector, uint32_t begin,
+                         uint32_t count, bool has_nulls, struct buf *out,
+                         struct block_encoded *encoded)
+{
+    if (vector->width > 0)
+        return block_encode_fixed(encoder, vector, begin, count, has_nulls, out, encoded);
+    return block_encode_bytes(encoder, vector, begin, count, has_nulls, out, encoded);
+}
+
 static int encode_column(struct block_encoder *encoder, const struct vector *vector, uint32_t begin,
                          uint32_t count, struct buf *out, struct block_encoded *encoded)
 {
@@ -138,9 +209,15 @@ static int encode_column(struct block_encoder *encoder, const struct vector *vec
         encoded->flags |= BLOCK_NULL_RUNS;
     else if (has_nulls)
         append_bitmap(nulls, count, out);
-    if (vector->width > 0)
-        return block_encode_fixed(encoder, vector, begin, count, has_nulls, out, encoded);
-    return block_encode_bytes(encoder, vector, begin, count, has_nulls, out, encoded);
+    if (!has_nulls || !encoder->has_level5 || !is_sparse(nulls, count))
+        return encode_values(encoder, vector, begin, count, has_nulls, out, encoded);
+
+    const struct vector present = without_nulls(encoder, vector, begin, count);
+    const int err = encode_values(encoder, &present, 0, present.rows, false, out, encoded);
+    /* A constant has the same bytes either way, and decodes faster without the flag. */
+    if (encoded->encoding != BLOCK_CONSTANT || (encoded->flags & BLOCK_SCALED) != 0)
+        encoded->flags |= BLOCK_SPARSE;
+    return err;
 }
 
 static void write_entry(uint8_t *to, uint32_t id, struct column_type type,
@@ -192,9 +269,25 @@ static int append_block(struct block_encoder *encoder, const struct vector *cons
     return out->err;
 }
 
-int block_encode(struct block_encoder *encoder, const struct vector *const *columns,
-                 const uint32_t *ids, uint32_t column_count, uint32_t begin, uint32_t count,
-                 struct buf *out)
+uint64_t block_decoded_bytes(const struct vector *const *columns, uint32_t column_count,
+                             uint32_t begin, uint32_t count)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < column_count; i++) {
+        const struct vector *column = columns[i];
+
+        if (column->width > 0)
+            bytes += (uint64_t)column->width * count;
+        else
+            bytes += column->ends[begin + count - 1] - (begin == 0 ? 0 : column->ends[begin - 1]);
+    }
+    return bytes;
+}
+
+int block_encode(struct block_encoder *encoder, enum compression compression,
+                 const struct vector *const *columns, const uint32_t *ids, uint32_t column_count,
+                 uint32_t begin, uint32_t count, struct buf *out)
 {
     if (count == 0 || count > BLOCK_ROWS_MAX || column_count == 0 ||
         column_count > BLOCK_COLUMNS_MAX)
@@ -205,6 +298,10 @@ int block_encode(struct block_encoder *encoder, const struct vector *const *colu
         return out->err;
     if (reserve_rows(encoder, count) != 0)
         return TG_NOMEM;
+    encoder->has_level5 = compression != COMPRESSION_UNSET;
+    encoder->has_zstd =
+        compression == COMPRESSION_ZSTD &&
+        block_decoded_bytes(columns, column_count, begin, count) >= ZSTD_BLOCK_BYTES_MIN;
     size_t start = out->len;
     int err = append_block(encoder, columns, ids, column_count, begin, count, out);
     if (err != 0) {
@@ -238,10 +335,7 @@ static uint64_t check_column(const struct block *block, const struct block_colum
     if (column->encoding < BLOCK_PLAIN || column->encoding > BLOCK_GROUPS)
         return 0;
     unsigned flags = column->flags;
-    if ((flags & ~(unsigned)(BLOCK_HAS_NULLS | BLOCK_ALL_NULL | BLOCK_LZ4 | BLOCK_NULL_RUNS |
-                             BLOCK_TIME_UNIT)) != 0)
-        return 0;
-    if ((flags & (BLOCK_NULL_RUNS | BLOCK_HAS_NULLS)) == BLOCK_NULL_RUNS)
+    if ((flags & (BLOCK_NULL_RUNS | BLOCK_SPARSE)) != 0 && (flags & BLOCK_HAS_NULLS) == 0)
         return 0;
     bool is_packed = column->encoding >= BLOCK_FOR && column->encoding != BLOCK_DICTIONARY;
     if ((flags & BLOCK_TIME_UNIT) != 0 && (column->type.kind != TYPE_DATETIME || !is_packed))
@@ -256,6 +350,12 @@ static uint64_t check_column(const struct block *block, const struct block_colum
             return 0;
     }
     if ((flags & BLOCK_LZ4) != 0 && (!is_bytes || column->encoding != BLOCK_PLAIN))
+        return 0;
+    if ((flags & BLOCK_ZSTD) != 0 &&
+        (is_packed || column->encoding == BLOCK_CONSTANT || (flags & BLOCK_LZ4) != 0))
+        return 0;
+    if ((flags & BLOCK_SCALED) != 0 &&
+        (!block_scale_applies(column->type) || column->encoding == BLOCK_PLAIN))
         return 0;
     if (is_bytes ? is_packed : column->encoding == BLOCK_DICTIONARY)
         return 0;

@@ -28,11 +28,15 @@ enum block_encoding {
     BLOCK_GROUPS = 7      /* frame of reference for each group of 256 rows */
 };
 enum block_flag {
-    BLOCK_HAS_NULLS = 1, /* a null bitmap precedes the values */
-    BLOCK_ALL_NULL = 2,  /* all rows are null: no bitmap, no values */
-    BLOCK_LZ4 = 4,       /* the bytes of a plain bytes column are LZ4-compressed */
-    BLOCK_NULL_RUNS = 8, /* with BLOCK_HAS_NULLS: a list of runs replaces the bitmap */
-    BLOCK_TIME_UNIT = 16 /* DATETIME: the time of day is counted in a unit above microseconds */
+    BLOCK_HAS_NULLS = 1,  /* a null bitmap precedes the values */
+    BLOCK_ALL_NULL = 2,   /* all rows are null: no bitmap, no values */
+    BLOCK_LZ4 = 4,        /* the bytes of a plain bytes column are LZ4-compressed */
+    BLOCK_NULL_RUNS = 8,  /* with BLOCK_HAS_NULLS: a list of runs replaces the bitmap */
+    BLOCK_TIME_UNIT = 16, /* DATETIME: the time of day is counted in a unit above microseconds */
+    /* Since feature level 5. */
+    BLOCK_ZSTD = 32,   /* plain values, or those of a dictionary, are in zstd frames */
+    BLOCK_SPARSE = 64, /* with BLOCK_HAS_NULLS: only the rows that are not null are encoded */
+    BLOCK_SCALED = 128 /* FLOAT, DOUBLE: integers over a power of ten, and exceptions */
 };
 
 struct block_encoder; /* reusable scratch memory; one per thread */
@@ -40,11 +44,19 @@ struct block_encoder *block_encoder_open(void);
 void block_encoder_close(struct block_encoder *encoder);
 
 /* Appends a block with rows [begin, begin+count) of `columns`, whose column ids are `ids`. The
- * output is deterministic. Returns 0, TG_NOMEM, or TG_LIMIT if the row count, column count or size
+ * bytes depend on the versions of the compression libraries, so two nodes may encode the same rows
+ * differently. COMPRESSION_UNSET is the fastest, and readable at any feature level. Returns 0, TG_NOMEM, or TG_LIMIT if the row count, column count or size
  * is out of range; `out` is unchanged on failure. Relies on the padding described in vector.h. */
-int block_encode(struct block_encoder *encoder, const struct vector *const *columns,
-                 const uint32_t *ids, uint32_t column_count, uint32_t begin, uint32_t count,
-                 struct buf *out);
+int block_encode(struct block_encoder *encoder, enum compression compression,
+                 const struct vector *const *columns, const uint32_t *ids, uint32_t column_count,
+                 uint32_t begin, uint32_t count, struct buf *out);
+
+/* The size of the values in rows [begin, begin+count) of `columns`; count is not 0. */
+uint64_t block_decoded_bytes(const struct vector *const *columns, uint32_t column_count,
+                             uint32_t begin, uint32_t count);
+/* The most that block_encode charges to the memory account for zstd, while it encodes a column of
+ * `bytes` bytes. */
+size_t block_compressor_bytes(size_t bytes);
 
 /* An open block and its columns point into the encoded bytes, which must outlive them. */
 struct block_column {

@@ -28,6 +28,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
@@ -184,6 +185,7 @@ static int append_page(struct repair *r, struct output *out, const struct rowset
     meta->key_count = page->key_count;
     meta->merge_on_write = page->merge_on_write;
     meta->has_sequence = page->has_sequence;
+    meta->compression = MAX(meta->compression, page->compression);
     meta->rows += page->rows;
     meta->delete_rows += page->delete_rows;
     meta->bytes += page->bytes;

@@ -48,6 +48,7 @@ static int add_rowset(struct collector *c, struct rowset_reader *reader)
     c->schema->key_model = meta->key_model;
     c->schema->merge_on_write = meta->merge_on_write;
     c->schema->has_sequence = meta->has_sequence;
+    c->schema->compression = MAX(c->schema->compression, meta->compression);
     if (meta->columns.len > 0) {
         struct digest last = c->last_set;
 

@@ -7,7 +7,7 @@
 #include "participant/storage/rowset/merge_cursor.h"
 
 /* Adds the inputs' columns to a column set (column_set.h), which starts out zeroed, and sets its key
- * model. The caller closes it, also after an error. Blocks on I/O. */
+ * model and compression. The caller closes it, also after an error. Blocks on I/O. */
 int input_schema(struct store *store, tablet_id tablet, const struct merge_input *inputs,
                  uint32_t count, const struct retention *retention, struct schema *schema,
                  struct tg_errmsg *msg);

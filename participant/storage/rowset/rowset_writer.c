@@ -44,6 +44,7 @@ int rowset_writer_init(struct rowset_writer *writer, const struct schema *schema
     writer->meta.key_count = schema->key_count;
     writer->meta.merge_on_write = schema->merge_on_write;
     writer->meta.has_sequence = schema->has_sequence;
+    writer->meta.compression = schema->compression;
     writer->digest = digest_stream_open();
     if (needs_column_set(schema))
         column_set_encode(schema, &writer->meta.columns);
@@ -66,20 +67,9 @@ static uint32_t block_rows(const struct vector *const *columns, uint32_t column_
 {
     uint32_t count = MIN(rows - begin, KNOB(BLOCK_ROWS));
 
-    for (;;) {
-        size_t bytes = 0;
-        for (uint32_t i = 0; i < column_count; i++) {
-            const struct vector *column = columns[i];
-            if (column->width > 0)
-                bytes += (size_t)column->width * count;
-            else
-                bytes +=
-                    column->ends[begin + count - 1] - (begin == 0 ? 0 : column->ends[begin - 1]);
-        }
-        if (bytes <= bytes_max || count == 1)
-            return count;
-        count = count / 2;
-    }
+    while (count > 1 && block_decoded_bytes(columns, column_count, begin, count) > bytes_max)
+        count /= 2;
+    return count;
 }
 
 static uint64_t count_deletes(const struct rowset_writer *writer,
@@ -148,9 +138,9 @@ int rowset_writer_block(struct rowset_writer *w, struct block_encoder *encoder,
                         uint32_t column_count, uint32_t begin, uint32_t rows, struct buf *out)
 {
     size_t before = out->len;
-    int err = is_full(&w->meta)
-                  ? TG_LIMIT
-                  : block_encode(encoder, columns, ids, column_count, begin, rows, out);
+    int err = is_full(&w->meta) ? TG_LIMIT
+                                : block_encode(encoder, w->meta.compression, columns, ids,
+                                               column_count, begin, rows, out);
 
     if (err != 0)
         return err;

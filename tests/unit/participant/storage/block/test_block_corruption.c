@@ -11,7 +11,9 @@
 #include "common/base/checksum.h"
 #include "common/base/endian.h"
 #include "participant/storage/block/block_format.h"
+#include "participant/storage/block/block_frames.h"
 #include "participant/storage/block/rowset_block.h"
+#include "tests/lib/golden.h"
 #include "tests/lib/sample_columns.h"
 
 enum { COLUMNS = SAMPLE_TYPES, MUTATIONS = 3000 };
@@ -35,7 +37,8 @@ static uint8_t *make_block(uint32_t rows, uint64_t seed, size_t *len)
     }
     struct block_encoder *encoder = block_encoder_open();
     struct buf out = BUF_INIT;
-    assert_int_equal(block_encode(encoder, columns, ids, COLUMNS, 0, rows, &out), 0);
+    assert_int_equal(block_encode(encoder, COMPRESSION_UNSET, columns, ids, COLUMNS, 0, rows, &out),
+                     0);
     block_encoder_close(encoder);
     for (int i = 0; i < COLUMNS; i++)
         vector_close(&vectors[i]);
@@ -221,12 +224,84 @@ static void test_malformed_parameters(void **state)
     block_decoder_close(decoder);
 }
 
+/* Changes the start and the end of each column, where its headers are, and some bytes in between. */
+static void test_malformed_level5_encodings(void **state)
+{
+    (void)state;
+    static uint8_t sample[GOLDEN_BYTES_MAX];
+    const size_t len = golden_read("block-v1-level5.bin", NULL, sample).len;
+    uint8_t *bytes = memcpy(malloc(len), sample, len);
+    struct block_decoder *decoder = block_decoder_open();
+    struct block block;
+
+    assert_int_equal(block_open(&block, bytes, len, NULL), 0);
+    for (uint32_t i = 0; i < block.column_count; i++) {
+        struct block_column column;
+        struct vector back;
+        uint32_t failures = 0;
+
+        block_column_at(&block, i, &column);
+        vector_init(&back, column.type);
+        for (uint32_t at = 0; at < column.len; at += at < 200 || column.len - at < 40 ? 1 : 13) {
+            for (unsigned bit = 0; bit < 8; bit++) {
+                bytes[column.offset + at] ^= (uint8_t)(1 << bit);
+                vector_clear(&back);
+                int err = bit % 2 == 0
+                              ? block_decode_column(decoder, &block, i, &back, NULL)
+                              : block_decode_selected(decoder, &block, i, (uint32_t[]){1, 300, 599},
+                                                      3, &back, NULL);
+                assert_true(err == 0 || (err == TG_CORRUPT && back.rows == 0));
+                failures += err != 0;
+                bytes[column.offset + at] ^= (uint8_t)(1 << bit);
+            }
+        }
+        assert_true(failures > 0);
+        vector_close(&back);
+    }
+    block_decoder_close(decoder);
+    free(bytes);
+}
+
+/* A zstd frame with one byte, repeated `content` times. It declares `declared` bytes, and a window. */
+static int unpack_frame(uint32_t expected, uint32_t declared, uint32_t content, uint8_t window)
+{
+    uint8_t bytes[16] = {14, 0, 0x28, 0xB5, 0x2F, 0xFD, 0x80, window};
+    static uint8_t to[BLOCK_FRAME_BYTES];
+    struct block_frames frames;
+    struct cursor cursor;
+
+    store_u32le(bytes + 8, declared);
+    store_u32le(bytes + 12, content << 3 | 3); /* the last block, of type RLE; then its byte */
+    cursor_init(&cursor, bytes, sizeof bytes);
+    block_frames_open(&frames, &cursor, expected);
+    if (cursor.err != 0)
+        return cursor.err;
+    block_frames_want(&frames, 0, expected);
+    return block_frames_unpack(&frames, to);
+}
+
+static void test_frames_with_wrong_sizes(void **state)
+{
+    (void)state;
+    assert_int_equal(unpack_frame(1000, 1000, 1000, 0), 0);
+    assert_int_equal(unpack_frame(1000, 1000, 999, 0), TG_CORRUPT);
+    assert_int_equal(unpack_frame(1000, 1000, 100000, 0x50), TG_CORRUPT);
+    assert_int_equal(unpack_frame(1000, UINT32_MAX, 1000, 0), TG_CORRUPT);
+    assert_int_equal(unpack_frame(1000, 1000, 1000, 0xFF), TG_CORRUPT);
+    assert_int_equal(unpack_frame(BLOCK_BYTES_MAX, 1000, 1000, 0), TG_CORRUPT);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_flipped_bytes),         cmocka_unit_test(test_truncation),
-        cmocka_unit_test(test_unknown_version),       cmocka_unit_test(test_invalid_headers),
-        cmocka_unit_test(test_random_malformed_data), cmocka_unit_test(test_malformed_parameters),
+        cmocka_unit_test(test_flipped_bytes),
+        cmocka_unit_test(test_truncation),
+        cmocka_unit_test(test_unknown_version),
+        cmocka_unit_test(test_invalid_headers),
+        cmocka_unit_test(test_random_malformed_data),
+        cmocka_unit_test(test_malformed_parameters),
+        cmocka_unit_test(test_malformed_level5_encodings),
+        cmocka_unit_test(test_frames_with_wrong_sizes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Blocks and rowset metadata written by earlier builds stay readable. Never regenerate these files;
  * add new ones for a new format version with TIDEGATE_WRITE_GOLDEN=<directory>. */
+#include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,7 +38,10 @@ enum golden_shape {
     ONLY_NULLS,
     DRIFT,
     HOURS,
-    SECONDS
+    SECONDS,
+    CENTS,
+    SEVENTHS,
+    LONG_WORDS
 };
 
 struct golden_column {
@@ -96,6 +100,23 @@ static const struct golden_column level2_file[] = {
     {{.kind = TYPE_STRING}, RUNS, true, BLOCK_DICTIONARY, BLOCK_HAS_NULLS | BLOCK_NULL_RUNS},
 };
 
+/* With BLOCK_SPARSE, most rows are null. */
+static const struct golden_column level5_file[] = {
+    {{.kind = TYPE_DOUBLE}, CENTS, false, BLOCK_FOR, BLOCK_SCALED},
+    {{.kind = TYPE_FLOAT}, CENTS, true, BLOCK_FOR, BLOCK_HAS_NULLS | BLOCK_SCALED},
+    {{.kind = TYPE_DOUBLE}, CENTS, true, BLOCK_FOR, BLOCK_HAS_NULLS | BLOCK_SPARSE | BLOCK_SCALED},
+    {{.kind = TYPE_DOUBLE}, SEVENTHS, false, BLOCK_PLAIN, BLOCK_ZSTD},
+    {{.kind = TYPE_LARGEINT}, RANDOM_ALL, false, BLOCK_PLAIN, BLOCK_ZSTD},
+    {{.kind = TYPE_INT}, RANDOM_9_BITS, true, BLOCK_FOR, BLOCK_HAS_NULLS | BLOCK_SPARSE},
+    {{.kind = TYPE_STRING},
+     RANDOM_40_BITS,
+     true,
+     BLOCK_PLAIN,
+     BLOCK_HAS_NULLS | BLOCK_SPARSE | BLOCK_ZSTD},
+    {{.kind = TYPE_STRING}, RANDOM_9_BITS, true, BLOCK_DICTIONARY, BLOCK_HAS_NULLS | BLOCK_SPARSE},
+    {{.kind = TYPE_STRING}, LONG_WORDS, false, BLOCK_DICTIONARY, BLOCK_ZSTD}, /* two frames */
+};
+
 static uint64_t golden_number(enum golden_shape shape, uint32_t row)
 {
     switch (shape) {
@@ -120,15 +141,34 @@ static uint64_t golden_number(enum golden_shape shape, uint32_t row)
     }
 }
 
+/* A few of the cents are exceptions. */
+static void add_fraction(struct vector *vector, enum golden_shape shape, uint32_t row)
+{
+    const double number = (double)(golden_mix(row) % 5000) - 1000;
+    union type_value value = {.f64 = shape == SEVENTHS ? number / 7
+                                     : row % 50 == 0   ? -0.0
+                                     : row % 50 == 1   ? (double)INFINITY
+                                                       : number / 100};
+    if (vector->type.kind == TYPE_FLOAT)
+        value = (union type_value){.f32 = (float)value.f64};
+    TG_CHECK(vector_append_fixed(vector, &value) == 0);
+}
+
 static void add_row(struct vector *vector, const struct golden_column *column, uint32_t row)
 {
     bool is_null = (column->flags & BLOCK_NULL_RUNS) != 0 ? row % 250 < 9
                                                           : golden_mix(~(uint64_t)row) % 11 == 0;
+    if ((column->flags & BLOCK_SPARSE) != 0)
+        is_null = golden_mix(~(uint64_t)row) % 4 != 0;
     if (column->shape == ONLY_NULLS || (column->has_nulls && is_null)) {
         TG_CHECK(vector_append_null(vector) == 0);
         return;
     }
     uint64_t number = golden_number(column->shape, row);
+    if (column->shape == CENTS || column->shape == SEVENTHS) {
+        add_fraction(vector, column->shape, row);
+        return;
+    }
     if (vector->width > 0) {
         union type_value value = {.i128 = (__int128)number};
         if (vector->width == 16 && column->shape == RANDOM_ALL)
@@ -140,11 +180,13 @@ static void add_row(struct vector *vector, const struct golden_column *column, u
         TG_CHECK(vector_append_fixed(vector, &value) == 0);
         return;
     }
-    char text[64];
+    char text[512];
     int len = 0;
     if (column->shape == RANDOM_ALL) {
         for (len = 0; len < (int)(number % 40); len++)
             text[len] = (char)golden_mix(number + (uint64_t)len);
+    } else if (column->shape == LONG_WORDS) {
+        len = snprintf(text, sizeof text, "%400u", (unsigned)(number % 100));
     } else if (column->shape == RANDOM_9_BITS) {
         len = snprintf(text, sizeof text, "the word %u", (unsigned)(number % 60));
     } else {
@@ -166,7 +208,8 @@ static void make_columns(const struct golden_column *columns, uint32_t count,
     }
 }
 
-static void encode_columns(const struct vector *vectors, uint32_t count, struct buf *out)
+static void encode_columns(const struct vector *vectors, uint32_t count,
+                           enum compression compression, struct buf *out)
 {
     const struct vector *columns[COLUMNS_MOST];
     uint32_t ids[COLUMNS_MOST];
@@ -175,16 +218,19 @@ static void encode_columns(const struct vector *vectors, uint32_t count, struct 
         ids[i] = i + 1;
     }
     struct block_encoder *encoder = block_encoder_open();
-    TG_CHECK(encoder != NULL && block_encode(encoder, columns, ids, count, 0, ROWS, out) == 0);
+    TG_CHECK(encoder != NULL &&
+             block_encode(encoder, compression, columns, ids, count, 0, ROWS, out) == 0);
     block_encoder_close(encoder);
 }
 
+/* Decodes the sample. Its bytes are not compared with fresh ones, which depend on the libraries. */
 static void check_file(const char *name, const struct golden_column *columns, uint32_t count)
 {
     struct vector vectors[COLUMNS_MOST];
     make_columns(columns, count, vectors);
     struct buf fresh = BUF_INIT;
-    encode_columns(vectors, count, &fresh);
+    encode_columns(vectors, count, columns == level5_file ? COMPRESSION_ZSTD : COMPRESSION_UNSET,
+                   &fresh);
     static uint8_t bytes[GOLDEN_BYTES_MAX];
     size_t len = golden_read(name, &fresh, bytes).len;
 
@@ -240,6 +286,34 @@ static void test_level2_encodings(void **state)
 {
     (void)state;
     check_file("block-v1-level2.bin", level2_file, sizeof level2_file / sizeof level2_file[0]);
+}
+
+static void test_level5_encodings(void **state)
+{
+    (void)state;
+    check_file("block-v1-level5.bin", level5_file, sizeof level5_file / sizeof level5_file[0]);
+}
+
+static void test_level5_compression_fields(void **state)
+{
+    (void)state;
+    struct rowset_meta meta = {.tablet = 1, .compression = COMPRESSION_ZSTD}, back;
+    struct schema schema = {.id = 1, .key_model = KEY_DUPLICATE, .compression = COMPRESSION_LZ4};
+    struct buf fresh = BUF_INIT;
+
+    rowset_meta_encode(&meta, &fresh);
+    assert_int_equal(
+        record_decode(rowset_meta_record, golden_match("rowset-meta-v1-level5.bin", &fresh), &back),
+        0);
+    assert_int_equal(back.compression, COMPRESSION_ZSTD);
+    rowset_meta_close(&back);
+    buf_clear(&fresh);
+    schema_encode(&schema, &fresh);
+    assert_int_equal(
+        record_decode(schema_record, golden_match("schema-v1-level5.bin", &fresh), &schema), 0);
+    assert_int_equal(schema.compression, COMPRESSION_LZ4);
+    schema_close(&schema);
+    buf_close(&fresh);
 }
 
 /* A block stores the rules of an UPDATE's row as an ordinary string, so two bytes are the sample. */
@@ -355,6 +429,7 @@ int main(void)
         cmocka_unit_test(test_v1_types),           cmocka_unit_test(test_v1_encodings),
         cmocka_unit_test(test_level2_encodings),   cmocka_unit_test(test_level3_row_rules),
         cmocka_unit_test(test_v1_rowset_metadata), cmocka_unit_test(test_shared_rowset_metadata),
+        cmocka_unit_test(test_level5_encodings),   cmocka_unit_test(test_level5_compression_fields),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,8 @@
 /* Block round trips and the choice of encodings. */
 #include "participant/storage/block/rowset_block.h"
 
+#include <fenv.h>
+#include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,12 +13,15 @@
 
 #include <cmocka.h>
 
+#include "common/base/memory_account.h"
+#include "participant/storage/block/block_format.h"
 #include "tests/lib/sample_columns.h"
 
 struct fixture {
     struct block_encoder *encoder;
     struct block_decoder *decoder;
     struct buf out;
+    enum compression compression;
 };
 
 static int set_up(void **state)
@@ -61,7 +66,8 @@ static uint8_t *encode_one(struct fixture *f, const struct vector *vector, uint3
     const struct vector *columns[] = {vector};
     const uint32_t ids[] = {77};
     buf_clear(&f->out);
-    assert_int_equal(block_encode(f->encoder, columns, ids, 1, begin, count, &f->out), 0);
+    assert_int_equal(
+        block_encode(f->encoder, f->compression, columns, ids, 1, begin, count, &f->out), 0);
     uint8_t *exact = malloc(f->out.len);
     memcpy(exact, f->out.data, f->out.len);
     struct tg_errmsg msg = {0};
@@ -120,6 +126,10 @@ static struct block_column round_trip(struct fixture *f, const struct vector *ve
     struct block_column column;
     uint8_t *bytes = encode_one(f, vector, begin, count, &block);
     block_column_at(&block, 0, &column);
+    if (f->compression == COMPRESSION_UNSET)
+        assert_int_equal(column.flags & (BLOCK_ZSTD | BLOCK_SPARSE | BLOCK_SCALED), 0);
+    if (f->compression == COMPRESSION_LZ4)
+        assert_int_equal(column.flags & BLOCK_ZSTD, 0);
     struct vector back;
     vector_init(&back, vector->type);
     struct tg_errmsg msg = {0};
@@ -454,7 +464,8 @@ static void test_append_and_find(void **state)
     size_t starts[5];
     for (uint32_t i = 0; i < 4; i++) {
         starts[i] = f->out.len;
-        assert_int_equal(block_encode(f->encoder, columns, ids, 2, i * 500, 500, &f->out), 0);
+        assert_int_equal(
+            block_encode(f->encoder, f->compression, columns, ids, 2, i * 500, 500, &f->out), 0);
     }
     starts[4] = f->out.len;
 
@@ -497,8 +508,9 @@ static void test_deterministic_encoding(void **state)
         const uint32_t ids[] = {1};
         buf_clear(&f->out);
         buf_clear(&again);
-        assert_int_equal(block_encode(f->encoder, columns, ids, 1, 0, 3000, &f->out), 0);
-        assert_int_equal(block_encode(fresh, columns, ids, 1, 0, 3000, &again), 0);
+        assert_int_equal(
+            block_encode(f->encoder, f->compression, columns, ids, 1, 0, 3000, &f->out), 0);
+        assert_int_equal(block_encode(fresh, f->compression, columns, ids, 1, 0, 3000, &again), 0);
         assert_int_equal(f->out.len, again.len);
         assert_memory_equal(f->out.data, again.data, again.len);
         vector_close(&vector);
@@ -517,10 +529,13 @@ static void test_limits(void **state)
     const uint32_t ids[] = {1};
     buf_clear(&f->out);
     buf_append_str(&f->out, "before");
-    assert_int_equal(block_encode(f->encoder, columns, ids, 1, 0, 0, &f->out), TG_LIMIT);
-    assert_int_equal(block_encode(f->encoder, columns, ids, 0, 0, 1, &f->out), TG_LIMIT);
-    assert_int_equal(block_encode(f->encoder, columns, ids, 1, 0, BLOCK_ROWS_MAX + 1, &f->out),
+    assert_int_equal(block_encode(f->encoder, f->compression, columns, ids, 1, 0, 0, &f->out),
                      TG_LIMIT);
+    assert_int_equal(block_encode(f->encoder, f->compression, columns, ids, 0, 0, 1, &f->out),
+                     TG_LIMIT);
+    assert_int_equal(
+        block_encode(f->encoder, f->compression, columns, ids, 1, 0, BLOCK_ROWS_MAX + 1, &f->out),
+        TG_LIMIT);
     assert_int_equal(f->out.len, 6);
     vector_close(&vector);
 }
@@ -629,6 +644,226 @@ static void test_many_short_strings_get_a_dictionary(void **state)
     }
 }
 
+/* ---- Feature level 5 ---- */
+
+static int use_zstd(void **state)
+{
+    ((struct fixture *)*state)->compression = COMPRESSION_ZSTD;
+    return 0;
+}
+
+static int use_lz4(void **state)
+{
+    ((struct fixture *)*state)->compression = COMPRESSION_LZ4;
+    return 0;
+}
+
+static int use_level4(void **state)
+{
+    ((struct fixture *)*state)->compression = COMPRESSION_UNSET;
+    return 0;
+}
+
+/* Copies `from`, with NULL in about `percent` of the stretches of `stretch` rows. */
+static struct vector with_nulls(const struct vector *from, uint32_t percent, uint32_t stretch)
+{
+    struct vector vector;
+    vector_init(&vector, from->type);
+    for (uint32_t row = 0; row < from->rows; row++)
+        assert_int_equal(sample_mix(row / stretch + percent) % 100 < percent
+                             ? vector_append_null(&vector)
+                             : vector_append_row(&vector, from, row),
+                         0);
+    return vector;
+}
+
+static void test_sparse_columns(void **state)
+{
+    static const uint32_t patterns[][2] = {{20, 1}, {80, 1}, {99, 1}, {60, 300}};
+    for (int t = 0; t < SAMPLE_TYPES; t++) {
+        for (int shape = 0; shape < SAMPLE_SHAPES; shape++) {
+            struct vector full;
+            vector_init(&full, sample_types[t]);
+            sample_column(&full, shape, SAMPLE_NO_NULLS, 3003, (uint64_t)t);
+            for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
+                struct vector vector = with_nulls(&full, patterns[i][0], patterns[i][1]);
+                struct block_column column = round_trip(*state, &vector, 3, 3000);
+                assert_true((column.flags & BLOCK_SPARSE) != 0 ||
+                            column.encoding == BLOCK_CONSTANT);
+                if (patterns[i][0] == 80 && vector.width > 0)
+                    assert_in_range(column.len, 1, 3000 / 8 + 3000 / 4 * vector.width);
+                vector_close(&vector);
+            }
+            vector_close(&full);
+        }
+    }
+}
+
+/* Decimals with `digits` fractional digits. One row in `rare`, unless that is 0, is a special value. */
+static struct vector decimals(uint8_t kind, int digits, uint32_t rare, uint32_t rows, uint64_t seed)
+{
+    static const uint64_t doubles[] = {0x8000000000000000, 0x7FF0000000000000, 0xFFF0000000000000,
+                                       0x7FF8000000000123, 0xFFF0000000000001, 1,
+                                       0x7FEFFFFFFFFFFFFF, 0x43E0000000000000, 0x400921FB54442D18};
+    static const uint32_t floats[] = {0x80000000, 0x7F800000, 0xFF800000, 0x7FC00123, 0xFF800001,
+                                      1,          0x7F7FFFFF, 0x4F000000, 0x40490FDB};
+    struct vector vector;
+    vector_init(&vector, (struct column_type){.kind = kind});
+    for (uint32_t row = 0; row < rows; row++) {
+        const uint64_t random = sample_mix(seed << 32 | row);
+        union type_value value;
+        char text[32];
+        snprintf(text, sizeof text, "%de-%d", (int)(random % 8000) - 2000, digits);
+        if (kind == TYPE_FLOAT)
+            value.f32 = strtof(text, NULL);
+        else
+            value.f64 = strtod(text, NULL);
+        if (rare > 0 && row % rare == 0)
+            memcpy(&value,
+                   kind == TYPE_FLOAT ? (const void *)&floats[row / rare % 9]
+                                      : &doubles[row / rare % 9],
+                   vector.width);
+        assert_int_equal(vector_append_fixed(&vector, &value), 0);
+    }
+    return vector;
+}
+
+static void test_scaled_floats(void **state)
+{
+    for (int digits = 0; digits <= BLOCK_EXPONENT_MAX + 2; digits++) {
+        for (uint32_t rare = 0; rare <= 50; rare += rare < 2 ? 1 : 48) {
+            for (int i = 0; i < 2; i++) {
+                struct vector vector =
+                    decimals(i ? TYPE_FLOAT : TYPE_DOUBLE, digits, rare, 1203, (uint64_t)digits);
+                struct vector sparse = with_nulls(&vector, 50, 1);
+                const struct block_column column = round_trip(*state, &vector, 3, 1200);
+                if (digits <= BLOCK_EXPONENT_MAX && rare == 0) {
+                    assert_int_equal(column.flags, BLOCK_SCALED);
+                    assert_in_range(column.len, 1, 1200 * 13 / 8 + 40);
+                }
+                if (digits == 2 && rare == 50)
+                    assert_int_equal(column.flags, BLOCK_SCALED);
+                round_trip(*state, &sparse, 0, 1203);
+                vector_close(&sparse);
+                vector_close(&vector);
+            }
+        }
+    }
+}
+
+static void test_scaled_floats_ignore_rounding_mode(void **state)
+{
+    struct fixture *f = *state;
+    static const int modes[] = {FE_TONEAREST, FE_UPWARD, FE_DOWNWARD, FE_TOWARDZERO};
+    for (int i = 0; i < 2 * 4 * 4; i++) {
+        struct vector vector = decimals(i / 16 ? TYPE_FLOAT : TYPE_DOUBLE, 2, 50, 600, 1), back;
+        struct block block;
+        vector_init(&back, vector.type);
+        fesetround(modes[i % 4]);
+        uint8_t *bytes = encode_one(f, &vector, 0, 600, &block);
+        fesetround(modes[i / 4 % 4]);
+        assert_int_equal(block_decode_column(f->decoder, &block, 0, &back, NULL), 0);
+        assert_int_equal(fegetround(), modes[i / 4 % 4]);
+        fesetround(FE_TONEAREST);
+        assert_in_range(block.len, 1, 600 * 2 + 200);
+        assert_rows_equal(&vector, 0, &back, 0, 600);
+        free(bytes);
+        vector_close(&back);
+        vector_close(&vector);
+    }
+}
+
+static void test_range_of_scaled_floats_includes_exceptions(void **state)
+{
+    struct vector vector;
+    struct block block;
+    struct block_column column;
+    union type_value min, max;
+    vector_init(&vector, (struct column_type){.kind = TYPE_DOUBLE});
+    for (int row = 0; row < 500; row++)
+        assert_int_equal(vector_append_fixed(
+                             &vector, &(double){row == 7 ? (double)INFINITY : (row + 1) / 100.0}),
+                         0);
+    uint8_t *bytes = encode_one(*state, &vector, 0, 500, &block);
+    block_column_at(&block, 0, &column);
+    assert_int_equal(column.flags, BLOCK_SCALED);
+    assert_true(block_column_range(&block, 0, &min, &max));
+    assert_true(min.f64 == 0.01 && isinf(max.f64));
+    free(bytes);
+    vector_close(&vector);
+}
+
+/* Hexadecimal values of up to `len_max` bytes, of which `distinct` differ. */
+static struct vector hex_text(uint32_t rows, uint32_t distinct, uint32_t len_max)
+{
+    struct vector vector;
+    char *text = malloc(len_max);
+    vector_init(&vector, (struct column_type){.kind = TYPE_STRING});
+    for (uint32_t row = 0; row < rows; row++) {
+        const uint64_t random = sample_mix(row % distinct);
+        for (uint32_t i = 0; i < random % len_max; i++)
+            text[i] = "0123456789abcdef"[sample_mix(random + i) % 16];
+        assert_int_equal(vector_append_bytes(&vector, text, random % len_max), 0);
+    }
+    free(text);
+    return vector;
+}
+
+static void test_zstd_frames(void **state)
+{
+    /* Values that are shorter and longer than a frame. */
+    static const uint32_t cases[][4] = {{3000, 3000, 100, BLOCK_PLAIN},
+                                        {9, 9, 3 * BLOCK_FRAME_BYTES, BLOCK_PLAIN},
+                                        {1000, 200, 1000, BLOCK_DICTIONARY},
+                                        {20, 5, 3 * BLOCK_FRAME_BYTES, BLOCK_DICTIONARY}};
+    struct vector vector;
+    struct block_column column;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        vector = hex_text(cases[i][0], cases[i][1], cases[i][2]);
+        column = round_trip(*state, &vector, 0, vector.rows);
+        assert_int_equal(column.encoding, cases[i][3]);
+        assert_int_equal(column.flags, BLOCK_ZSTD);
+        vector_close(&vector);
+    }
+    vector_init(&vector, (struct column_type){.kind = TYPE_LARGEINT});
+    for (uint32_t row = 0; row < 5000; row++)
+        assert_int_equal(
+            vector_append_fixed(&vector, &(__int128){(__int128)(sample_mix(row) >> 20) << 30}), 0);
+    for (uint32_t rows = 2047; rows <= 5000;
+         rows += rows < 2049 ? 1 : 2951) /* 2,048 fill a frame */
+        assert_int_equal(round_trip(*state, &vector, 0, rows).flags, rows < 2048 ? 0 : BLOCK_ZSTD);
+    vector_close(&vector);
+}
+
+static void test_zstd_memory_is_charged(void **state)
+{
+    struct fixture *f = *state;
+    struct vector vector = hex_text(1000, 1000, 100), back;
+    struct memory_budget budget;
+    struct block block;
+    uint8_t *bytes = encode_one(f, &vector, 0, 1000, &block);
+
+    /* The buffers exist, and the budget is too small for either context of libzstd. */
+    vector_init(&back, vector.type);
+    assert_int_equal(block_decode_column(f->decoder, &block, 0, &back, NULL), 0);
+    vector_clear(&back);
+    buf_clear(&f->out);
+    memory_budget_init(&budget, NULL, 100 * 1024, "tests", "none");
+    struct memory_account *account =
+        memory_account_open(&(struct memory_account_options){.budget = &budget});
+    struct memory_account *outer = memory_account_enter(account);
+    assert_int_equal(block_encode(f->encoder, f->compression, (const struct vector *[]){&vector},
+                                  (uint32_t[]){1}, 1, 0, 1000, &f->out),
+                     TG_NOMEM);
+    assert_int_equal(block_decode_column(f->decoder, &block, 0, &back, NULL), TG_NOMEM);
+    assert_int_equal(back.rows, 0);
+    memory_account_enter(outer);
+    memory_account_close(account);
+    free(bytes);
+    vector_close(&back);
+    vector_close(&vector);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -646,6 +881,17 @@ int main(void)
         cmocka_unit_test(test_groups_null_runs_and_time_units),
         cmocka_unit_test(test_time_unit_loses_nothing),
         cmocka_unit_test(test_many_short_strings_get_a_dictionary),
+        cmocka_unit_test_setup_teardown(test_round_trip, use_zstd, use_level4),
+        cmocka_unit_test_setup_teardown(test_largest_blocks, use_zstd, use_level4),
+        cmocka_unit_test_setup_teardown(test_string_lengths, use_lz4, use_level4),
+        cmocka_unit_test_setup_teardown(test_sparse_columns, use_zstd, use_level4),
+        cmocka_unit_test_setup_teardown(test_scaled_floats, use_lz4, use_level4),
+        cmocka_unit_test_setup_teardown(test_scaled_floats_ignore_rounding_mode, use_zstd,
+                                        use_level4),
+        cmocka_unit_test_setup_teardown(test_range_of_scaled_floats_includes_exceptions, use_zstd,
+                                        use_level4),
+        cmocka_unit_test_setup_teardown(test_zstd_frames, use_zstd, use_level4),
+        cmocka_unit_test_setup_teardown(test_zstd_memory_is_charged, use_zstd, use_level4),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

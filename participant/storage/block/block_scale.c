@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* One node encodes a float and another decodes it, perhaps on another architecture, so both must compute
+ * the same bits. Decoding therefore uses only a conversion and a division, whose results IEEE 754 defines
+ * exactly, and which a compiler cannot fuse. No result is subnormal. The encoder decodes each integer and
+ * compares the bits, so its own arithmetic need not be exact. */
+#include "participant/storage/block/block_scale.h"
+
+#include <fenv.h>
+#include <float.h>
+#include <math.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "participant/storage/block/block_format.h"
+
+#if FLT_EVAL_METHOD != 0 || defined(__FAST_MATH__) || defined(__RECIPROCAL_MATH__)
+#error \
+    "stored floats need IEEE 754 arithmetic; build without -ffast-math and without x87 instructions"
+#endif
+
+enum {
+    SAMPLES = 32,
+    DIGIT_DECIBITS = 33, /* a decimal digit takes 3.3 bits */
+    ROW_BITS = 16        /* of an exception */
+};
+
+typedef float any_f32 __attribute__((aligned(1), may_alias));
+typedef double any_f64 __attribute__((aligned(1), may_alias));
+
+/* All are exact. */
+static const double powers[BLOCK_EXPONENT_MAX + 1] = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,
+                                                      1e7,  1e8,  1e9,  1e10, 1e11, 1e12, 1e13,
+                                                      1e14, 1e15, 1e16, 1e17, 1e18};
+
+/* Sets the rounding mode that the format requires, and returns the previous one. The arithmetic cannot be
+ * moved across these calls, because it reads and writes memory that they might use. */
+static int round_to_nearest(void)
+{
+    const int mode = fegetround();
+
+    if (mode != FE_TONEAREST)
+        fesetround(FE_TONEAREST);
+    return mode;
+}
+
+static void restore_rounding(int mode)
+{
+    if (mode != FE_TONEAREST)
+        fesetround(mode);
+}
+
+static inline double unscale(int64_t integer, double power)
+{
+    return (double)integer / power;
+}
+
+/* Sets *integer to the scaled value of a row. Returns false for an exception. */
+static inline bool scale(const void *values, unsigned width, uint32_t row, double power,
+                         int64_t *integer)
+{
+    const double limit = width == sizeof(float) ? INT32_MAX : 0x1p51;
+    const double scaled = power * (width == sizeof(float) ? (double)((const any_f32 *)values)[row]
+                                                          : ((const any_f64 *)values)[row]);
+
+    if (!(fabs(scaled) < limit)) /* also NaN */
+        return false;
+    *integer = (int64_t)(scaled + copysign(0.5, scaled));
+    const double back = unscale(*integer, power);
+    const float narrow = (float)back;
+    return width == sizeof(float)
+               ? memcmp(&narrow, (const any_f32 *)values + row, sizeof narrow) == 0
+               : memcmp(&back, (const any_f64 *)values + row, sizeof back) == 0;
+}
+
+int block_scale_choose(const void *values, unsigned width, uint32_t count)
+{
+    const uint32_t samples = MIN(count, SAMPLES);
+    uint32_t best_cost = UINT32_MAX; /* in tenths of a bit */
+    int best = -1;
+
+    /* The rounding mode can only make this choice worse, not the encoding wrong. */
+    for (uint32_t exponent = 0; exponent <= BLOCK_EXPONENT_MAX; exponent++) {
+        uint32_t cost = samples * exponent * DIGIT_DECIBITS, exceptions = 0;
+        int64_t integer;
+
+        if (cost >= best_cost)
+            break;
+        for (uint32_t i = 0; i < samples; i++) {
+            /* Adding i keeps a period in the values from hiding their digits. */
+            const uint32_t row = (i * (count / samples) + (count > samples ? i : 0)) % count;
+
+            exceptions += !scale(values, width, row, powers[exponent], &integer);
+        }
+        cost += exceptions * (ROW_BITS + 8 * width) * 10;
+        if (exceptions <= samples / 2 && cost < best_cost) {
+            best_cost = cost;
+            best = (int)exponent;
+        }
+    }
+    return best;
+}
+
+/* Inlined for each width. */
+static inline uint32_t scale_all(const void *values, unsigned width, uint32_t count, double power,
+                                 uint8_t *integers, uint32_t *exceptions)
+{
+    uint32_t exception_count = 0;
+    int64_t last = 0, integer;
+
+    for (uint32_t row = 0; row < count; row++) {
+        if (scale(values, width, row, power, &integer)) {
+            last = integer;
+            break;
+        }
+    }
+    for (uint32_t row = 0; row < count; row++) {
+        if (scale(values, width, row, power, &integer))
+            last = integer;
+        else
+            exceptions[exception_count++] = row;
+        memcpy(integers + (size_t)row * width, &last, width);
+    }
+    return exception_count;
+}
+
+uint32_t block_scale_encode(const void *values, unsigned width, uint32_t count, unsigned exponent,
+                            void *integers, uint32_t *exceptions)
+{
+    const int mode = round_to_nearest();
+    const double power = powers[exponent];
+    const uint32_t exception_count =
+        width == sizeof(float)
+            ? scale_all(values, sizeof(float), count, power, integers, exceptions)
+            : scale_all(values, sizeof(double), count, power, integers, exceptions);
+
+    restore_rounding(mode);
+    return exception_count;
+}
+
+void block_scale_decode(void *values, unsigned width, uint32_t count, unsigned exponent)
+{
+    const int mode = round_to_nearest();
+    const double power = powers[exponent];
+
+    if (width == sizeof(float)) {
+        for (size_t i = 0; i < count; i++)
+            ((any_f32 *)values)[i] = (float)unscale(((const any_i32 *)values)[i], power);
+    } else {
+        for (size_t i = 0; i < count; i++)
+            ((any_f64 *)values)[i] = unscale(((const any_i64 *)values)[i], power);
+    }
+    restore_rounding(mode);
+}
