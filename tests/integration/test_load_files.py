@@ -596,7 +596,7 @@ def test_running_again(tool):
     assert "nothing was loaded" in error and "which was reverted" in error
     tool.c.sql("DROP TABLE d.t")
 
-    tide.run("tidegate", "txn", "begin", "-Dd", "--label", "left_open")
+    tool.c.begin("left_open", preemptible="true")  # as a killed run leaves it
     for expected in "Loaded", "Already used: label left_open":
         assert expected in tool.load("t", "k\n1\n", "--create", "-lleft_open")
     tool.c.sql("TRUNCATE TABLE d.t")
