@@ -10,6 +10,7 @@
 #include "common/base/utf8.h"
 #include "common/types/type_internal.h"
 #include "common/types/type_nested_default.h"
+#include "common/types/type_nested_element.h"
 #include "common/types/type_nested_unknown.h"
 #include "common/types/type_reshape.h"
 #include "common/types/type_tree.h"
@@ -566,6 +567,15 @@ enum type_parse_result type_parse_nested_default(struct slice text, const struct
     const struct type_rules rules = {.tree = tree};
 
     return parse(text, (struct parser){.rules = &rules, .out = out, .is_default = true});
+}
+
+bool type_nested_append_element(struct column_type type, struct slice text, bool is_key,
+                                const struct time_zone *zone, struct buf *out)
+{
+    const struct type_rules rules = {.zone = zone, .strict = true, .notes_rounding = true};
+    struct parser p = {.rules = &rules, .out = out};
+
+    return put_scalar(&p, type, text, is_key) && !p.lossy && !p.rounded;
 }
 
 int type_nested_find_unknown(struct slice text, const struct type_rules *rules, const char *column,

@@ -3,7 +3,9 @@
 #include "formats/arrow/arrow_field.h"
 
 #include <math.h>
+#include <stdlib.h>
 
+#include "common/base/ascii.h"
 #include "common/base/calendar.h"
 #include "common/base/endian.h"
 #include "common/base/json.h"
@@ -11,6 +13,8 @@
 #include "common/types/time_zone.h"
 #include "common/types/type_binary.h"
 #include "common/types/type_fast.h"
+#include "common/types/type_nested_element.h"
+#include "common/types/type_tree.h"
 
 enum { SCALAR_BYTES = 192 /* a sign, 78 digits and ARROW_SCALE_MAX zeros */, VIEW_INLINE_MAX = 12 };
 
@@ -264,6 +268,12 @@ static struct slice print_uuid(const uint8_t *bytes, char to[ARROW_UUID_TEXT_BYT
     return slice_of(to, len);
 }
 
+/* Whether find_scalar has found a date or time that has no text. */
+static bool is_out_of_range(enum arrow_kind kind, struct slice text)
+{
+    return text.len == 0 && (kind == ARROW_DATE || kind == ARROW_TIME || kind == ARROW_TIMESTAMP);
+}
+
 static int put_scalar(const struct arrow_field *f, uint64_t row, enum style style, struct buf *out)
 {
     enum arrow_kind kind = f->value_type.kind;
@@ -273,7 +283,7 @@ static int put_scalar(const struct arrow_field *f, uint64_t row, enum style styl
 
     if (result != 0)
         return result;
-    if (text.len == 0 && (kind == ARROW_DATE || kind == ARROW_TIME || kind == ARROW_TIMESTAMP))
+    if (is_out_of_range(kind, text))
         return TG_LIMIT;
     if (out->len + text.len > ARROW_TEXT_BYTES_MAX)
         return TG_TOO_LARGE;
@@ -636,4 +646,217 @@ bool arrow_field_copy(const struct arrow_field *field, uint64_t row, uint32_t co
     if (field->type.kind == ARROW_DATE)
         return copy_dates(&copy);
     return field->type.kind == ARROW_NUMBER ? copy_numbers(&copy) : copy_others(&copy);
+}
+
+/* ---- Nested values in their stored form. The store_* functions return false as arrow_field_copy_nested does. ---- */
+
+bool arrow_field_has_shape(const struct arrow_field *field, const struct type_node *tree)
+{
+    switch (field->value_type.kind) {
+    case ARROW_NULL:
+        return true;
+    case ARROW_LIST:
+    case ARROW_FIXED_LIST:
+        return tree->type.kind == TYPE_ARRAY && arrow_field_has_shape(&field[1], &tree[1]);
+    case ARROW_MAP:
+        return tree->type.kind == TYPE_MAP && arrow_field_has_shape(&field[3], &tree[2]);
+    case ARROW_STRUCT:
+        break;
+    default:
+        return !type_is_nested(tree->type);
+    }
+    uint32_t from = 1, to = 1;
+
+    if (tree->type.kind != TYPE_STRUCT)
+        return false;
+    for (; from < field->size && to < tree->size; from += field[from].size, to += tree[to].size)
+        if (!ascii_equal_nocase(field[from].name, tree[to].name) ||
+            !arrow_field_has_shape(&field[from], &tree[to]))
+            return false;
+    return from == field->size && to == tree->size;
+}
+
+struct store {
+    const struct time_zone *zone;
+    struct buf *out;
+};
+
+/* Reads a number that `type` holds unchanged and that needs no quotes. Returns false for any other scalar. */
+static bool read_same_number(const struct arrow_field *f, uint64_t row, struct column_type type,
+                             union type_value *value)
+{
+    if (f->has_dictionary)
+        return false;
+    if (f->type.kind == ARROW_FLOAT && type.kind == TYPE_FLOAT && f->type.width == sizeof(float)) {
+        memcpy(&value->f32, f->values + row * sizeof(float), sizeof(float));
+        return isnormal(value->f32);
+    }
+    if (f->type.kind == ARROW_FLOAT && type.kind == TYPE_DOUBLE &&
+        f->type.width == sizeof(double)) {
+        memcpy(&value->f64, f->values + row * sizeof(double), sizeof(double));
+        return isnormal(value->f64);
+    }
+    const bool is_signed_integer =
+        f->type.kind == ARROW_NUMBER && f->type.scale == 0 && !f->type.is_unsigned;
+
+    if (!is_signed_integer || type.kind < TYPE_TINYINT || type.kind > TYPE_BIGINT ||
+        f->type.width > type_width(type))
+        return false;
+    value->i64 = load_integer(&f->type, f->values + row * f->type.width);
+    return true;
+}
+
+static bool store_null(const struct store *s)
+{
+    buf_append_str(s->out, "null");
+    return true;
+}
+
+/* Converts a scalar by way of its text, which is that of put_scalar without the quotes. */
+static bool store_text(const struct store *s, const struct arrow_field *f, uint64_t row,
+                       struct column_type type, bool is_key)
+{
+    const enum arrow_kind kind = f->value_type.kind;
+    char scratch[SCALAR_BYTES];
+    struct slice text = {0};
+    const int result = find_scalar(f, row, scratch, &text);
+
+    if (result != 0)
+        return result == ARROW_IS_NULL && !is_key && store_null(s);
+    if (is_out_of_range(kind, text) || s->out->len + text.len > STRING_BYTES_MAX)
+        return false;
+    if (f->value_type.is_uuid)
+        text = print_uuid(text.data, scratch);
+    else if (kind == ARROW_BOOL && !is_key)
+        text = slice_str(text.data[0] == '1' ? "true" : "false");
+    else if (kind >= ARROW_BYTES && !utf8_valid(text.data, text.len))
+        return false;
+    return type_nested_append_element(type, text, is_key, s->zone, s->out);
+}
+
+static bool store_scalar(const struct store *s, const struct arrow_field *f, uint64_t row,
+                         struct column_type type)
+{
+    union type_value value;
+
+    if (!read_same_number(f, row, type, &value))
+        return store_text(s, f, row, type, false);
+    if (buf_reserve(s->out, TYPE_TEXT_MAX) != 0)
+        return false;
+    s->out->len += type_print(type, &value, (char *)s->out->data + s->out->len);
+    return true;
+}
+
+static bool store_value(const struct store *s, const struct arrow_field *f, uint64_t row,
+                        const struct type_node *node);
+
+static bool store_struct(const struct store *s, const struct arrow_field *f, uint64_t row,
+                         const struct type_node *node)
+{
+    for (uint32_t from = 1, to = 1; to < node->size; from += f[from].size, to += node[to].size) {
+        buf_append_u8(s->out, to == 1 ? '{' : ',');
+        json_append_cstr(s->out, node[to].name);
+        buf_append_u8(s->out, ':');
+        if (!store_value(s, &f[from], row, &node[to]))
+            return false;
+    }
+    buf_append_u8(s->out, '}');
+    return true;
+}
+
+static bool store_list(const struct store *s, const struct arrow_field *f, uint64_t row,
+                       const struct type_node *node)
+{
+    uint64_t begin, end;
+    bool ok = find_range(f, row, f[1].length, &begin, &end);
+
+    buf_append_u8(s->out, '[');
+    for (uint64_t i = begin; ok && i < end; i++) {
+        if (i > begin)
+            buf_append_u8(s->out, ',');
+        ok = store_value(s, &f[1], i, &node[1]);
+    }
+    buf_append_u8(s->out, ']');
+    return ok;
+}
+
+/* The stored key of a map's entry, as a range of the output. */
+struct stored_key {
+    size_t begin;
+    struct slice text; /* data is set once the output has stopped moving */
+};
+
+static int compare_keys(const void *a, const void *b)
+{
+    const struct stored_key *x = a, *y = b;
+
+    return slice_compare(x->text, y->text);
+}
+
+/* Sorts the keys. */
+static bool are_distinct(const struct buf *out, struct stored_key *keys, size_t count)
+{
+    if (count < 2)
+        return true;
+    for (size_t i = 0; i < count; i++)
+        keys[i].text.data = out->data + keys[i].begin;
+    qsort(keys, count, sizeof *keys, compare_keys);
+    for (size_t i = 1; i < count; i++)
+        if (slice_equal(keys[i - 1].text, keys[i].text))
+            return false;
+    return true;
+}
+
+/* The keys are compared in their stored form, because different Arrow values can have the same one. */
+static bool store_map(const struct store *s, const struct arrow_field *f, uint64_t row,
+                      const struct type_node *node)
+{
+    struct buf keys = BUF_INIT;
+    uint64_t begin, end;
+    bool ok = find_range(f, row, f[1].length, &begin, &end);
+
+    buf_append_u8(s->out, '{');
+    for (uint64_t i = begin; ok && i < end; i++) {
+        if (i > begin)
+            buf_append_u8(s->out, ',');
+        struct stored_key key = {.begin = s->out->len};
+
+        ok = !is_null(&f[1], i) && i < f[2].length && !is_null(&f[2], i) &&
+             store_text(s, &f[2], i, node[1].type, true);
+        key.text.len = s->out->len - key.begin;
+        buf_append(&keys, &key, sizeof key);
+        buf_append_u8(s->out, ':');
+        ok = ok && store_value(s, &f[3], i, &node[2]);
+    }
+    buf_append_u8(s->out, '}');
+    ok = ok && keys.err == 0 && s->out->err == 0 &&
+         are_distinct(s->out, (void *)keys.data, keys.len / sizeof(struct stored_key));
+    buf_close(&keys);
+    return ok;
+}
+
+static bool store_value(const struct store *s, const struct arrow_field *f, uint64_t row,
+                        const struct type_node *node)
+{
+    if (row >= f->length || s->out->err != 0 || s->out->len > STRING_BYTES_MAX)
+        return false;
+    if (is_null(f, row))
+        return store_null(s);
+    if (f->type.kind < ARROW_LIST)
+        return store_scalar(s, f, row, node->type);
+    if (f->type.kind == ARROW_STRUCT)
+        return store_struct(s, f, row, node);
+    return f->type.kind == ARROW_MAP ? store_map(s, f, row, node) : store_list(s, f, row, node);
+}
+
+bool arrow_field_copy_nested(const struct arrow_field *field, uint64_t row,
+                             const struct type_node *tree, const struct time_zone *zone,
+                             struct buf *out)
+{
+    const struct store store = {.zone = zone, .out = out};
+
+    buf_clear(out);
+    if (row < field->length && is_null(field, row))
+        return true;
+    return store_value(&store, field, row, tree) && out->err == 0 && out->len <= STRING_BYTES_MAX;
 }

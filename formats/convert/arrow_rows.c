@@ -2,7 +2,10 @@
 /* A row's fields are separated by tabs, so that its text is also its line in the error log.
  *
  * Printing and parsing would take most of a load's time. So in each batch, the columns whose values all fit
- * their stored type exactly are copied instead. Lines are then printed on demand. */
+ * their stored type exactly are copied instead. Lines are then printed on demand.
+ *
+ * The size of a nested value is known only once it is written, so those are copied row by row, until the batch is
+ * full. A batch ends before a nested value that cannot be copied, and the next one has that column as text. */
 #include "formats/convert/arrow_rows.h"
 
 #include <inttypes.h>
@@ -30,7 +33,8 @@ struct source {
     /* False if the converter rejects a time that is out of range, or ignores it. */
     bool checks_time;
     bool may_copy;
-    struct vector copied; /* all zero unless may_copy */
+    struct vector copied;         /* all zero unless may_copy */
+    const struct type_node *tree; /* NULL unless its nested values may be copied */
 };
 
 struct arrow_rows {
@@ -49,6 +53,8 @@ struct arrow_rows {
     uint64_t first_row;           /* of the last batch of fields, likewise */
     const struct vector **values; /* as in struct field_rows */
 
+    struct buf nested;   /* the nested value that is being copied */
+    size_t nested_bytes; /* of those that the batch has */
     struct buf text;
     struct buf literals; /* struct field_literal */
     struct buf changes;  /* struct field_change */
@@ -100,6 +106,7 @@ void arrow_rows_close(struct arrow_rows *a)
     buf_close(&a->unused);
     arrow_reader_close(&a->reader);
     buf_close(&a->input);
+    buf_close(&a->nested);
     buf_close(&a->text);
     buf_close(&a->literals);
     buf_close(&a->changes);
@@ -126,7 +133,8 @@ void arrow_rows_filled(struct arrow_rows *a, size_t n)
 
 size_t arrow_rows_memory(const struct arrow_rows *a)
 {
-    size_t bytes = sizeof *a + a->input.capacity + a->text.capacity + a->bad_line.capacity;
+    size_t bytes = sizeof *a + a->input.capacity + a->nested.capacity + a->text.capacity +
+                   a->bad_line.capacity;
 
     for (uint32_t i = 0; i < a->mapping->field_count; i++)
         bytes += vector_memory(&a->sources[i].copied);
@@ -244,6 +252,9 @@ static int match_columns(struct arrow_rows *a)
         a->sources[i].may_copy = reader != NULL && !(reader->needs_shift && !a->options->has_zone);
         if (a->sources[i].may_copy)
             vector_init(&a->sources[i].copied, reader->type);
+        if (a->sources[i].may_copy && reader->tree != NULL &&
+            arrow_field_has_shape(column, reader->tree))
+            a->sources[i].tree = reader->tree;
         a->sources[i].digits_column = is_boolean ? row_mapping_digits_column(m, i) : NULL;
         a->sources[i].as_json = is_boolean
                                     ? row_mapping_spells_booleans(m, i)
@@ -362,7 +373,48 @@ static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
                                               : "makes its row too long");
 }
 
-/* Sets a->values for the next `count` rows, and returns the number of fields that it has. */
+/* Appends a field's nested value to its vector. Returns false if it needs its text, or the batch is full. */
+static bool copy_nested(struct arrow_rows *a, struct source *s)
+{
+    struct buf *value = &a->nested;
+
+    if (a->nested_bytes >= BATCH_BYTES ||
+        !arrow_field_copy_nested(s->column, a->row, s->tree, &a->options->zone, value))
+        return false;
+    a->nested_bytes += value->len;
+    return (value->len == 0 ? vector_append_null(&s->copied)
+                            : vector_append_bytes(&s->copied, value->data, value->len)) == 0;
+}
+
+enum { ROW_DEFERRED = 1 };
+
+/* Adds the fields that copy_columns has left, and sets *end to the one after the last that it tried. Returns 0,
+ * ROW_DEFERRED if the row must begin the next batch, or an error of add_field. */
+static int add_row(struct arrow_rows *a, uint32_t row, uint32_t *end)
+{
+    const size_t text_len = a->text.len, nested_bytes = a->nested_bytes;
+    uint32_t field = 0;
+    int err = 0;
+
+    for (; err == 0 && field < a->mapping->field_count; field++) {
+        struct source *s = &a->sources[field];
+
+        if (a->values[field] != NULL && (s->tree == NULL || copy_nested(a, s)))
+            continue;
+        if (a->values[field] != NULL && row > 0) {
+            a->text.len = text_len;
+            a->nested_bytes = nested_bytes;
+            return ROW_DEFERRED;
+        }
+        a->values[field] = NULL;
+        err = add_field(a, row, field);
+    }
+    *end = field;
+    return err;
+}
+
+/* Sets a->values for the next `count` rows. The vectors of nested values stay empty. Returns the number of the
+ * other vectors. */
 static uint32_t copy_columns(struct arrow_rows *a, uint32_t count)
 {
     const size_t fields = (size_t)count * a->mapping->field_count;
@@ -372,6 +424,11 @@ static uint32_t copy_columns(struct arrow_rows *a, uint32_t count)
     for (uint32_t i = 0; i < a->mapping->field_count; i++) {
         struct source *s = &a->sources[i];
 
+        if (s->tree != NULL) {
+            vector_clear(&s->copied);
+            a->values[i] = &s->copied;
+            continue;
+        }
         a->values[i] = s->may_copy && arrow_field_copy(s->column, a->row, count, &a->options->zone,
                                                        &bytes_left, &s->copied)
                            ? &s->copied
@@ -383,13 +440,21 @@ static uint32_t copy_columns(struct arrow_rows *a, uint32_t count)
     return copied;
 }
 
-/* The least size that the copied values of these rows could have as text. */
+static bool has_copies(const struct arrow_rows *a)
+{
+    for (uint32_t i = 0; i < a->mapping->field_count; i++)
+        if (a->values[i] != NULL)
+            return true;
+    return false;
+}
+
+/* The least size that the copied values of these rows could have as text. Nested ones count as they are stored. */
 static uint64_t copied_bytes(const struct arrow_rows *a, uint32_t rows)
 {
-    uint64_t bytes = 0;
+    uint64_t bytes = a->nested_bytes;
 
     for (uint32_t i = 0; rows > 0 && i < a->mapping->field_count; i++)
-        if (a->values[i] != NULL)
+        if (a->values[i] != NULL && a->sources[i].tree == NULL)
             bytes += rows + (a->values[i]->width > 0 ? rows : a->values[i]->ends[rows - 1]);
     return bytes;
 }
@@ -435,21 +500,21 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
     const uint32_t columns = batch->columns;
     const uint32_t count =
         (uint32_t)MIN(a->reader.rows - a->row, MIN(a->window, BATCH_FIELDS / columns));
-    const uint32_t copied = copy_columns(a, count);
+    const bool is_complete = copy_columns(a, count) == columns;
     uint32_t field = 0;
     int err = 0;
 
     batch->ignored = &a->ignored;
-    batch->values = copied > 0 ? a->values : NULL;
     a->first_row = a->row;
 
     buf_clear(&a->text);
     buf_clear(&a->literals);
     buf_clear(&a->changes);
-    for (; err == 0 && batch->rows < count && a->text.len < BATCH_BYTES; a->row++) {
-        for (field = 0; err == 0 && copied < columns && field < columns; field++)
-            if (a->values[field] == NULL)
-                err = add_field(a, batch->rows, field);
+    a->nested_bytes = 0;
+    for (; err == 0 && batch->rows < count && a->text.len + a->nested_bytes < BATCH_BYTES;
+         a->row++) {
+        if (!is_complete && (err = add_row(a, batch->rows, &field)) == ROW_DEFERRED)
+            break;
         if (err == 0) {
             batch->rows++;
             batch->literal_count = (uint32_t)(a->literals.len / sizeof(struct field_literal));
@@ -459,12 +524,16 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
     if (buf_reserve(&a->text, TEXT_SLACK) != 0 || a->literals.err != 0 || a->changes.err != 0)
         return TG_NOMEM;
     memset(a->text.data + a->text.len, 0, TEXT_SLACK);
-    a->window = MIN(2 * (batch->rows < count ? batch->rows + 1 : a->window), a->batch_rows);
+    if (err == ROW_DEFERRED) /* such rows may be frequent, and must not keep the batches small */
+        err = 0;
+    else
+        a->window = MIN(2 * (batch->rows < count ? batch->rows + 1 : a->window), a->batch_rows);
+    batch->values = has_copies(a) ? a->values : NULL;
     batch->text = (const char *)a->text.data;
     batch->literals = (const void *)a->literals.data;
     batch->changes = (const void *)a->changes.data;
     count_unknown(a, batch);
-    for (size_t row = 0, at = 0; copied == 0 && row < batch->rows; row++, at += columns)
+    for (size_t row = 0, at = 0; batch->values == NULL && row < batch->rows; row++, at += columns)
         a->lines[row] =
             slice_of(batch->text + a->begins[at], a->ends[at + columns - 1] - a->begins[at]);
     if ((a->text_bytes += a->text.len + copied_bytes(a, batch->rows)) > a->text_bytes_max)

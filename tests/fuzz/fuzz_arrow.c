@@ -3,12 +3,13 @@
  * sanitizer sees any read beyond it. */
 #include "common/base/check.h"
 #include "common/base/utf8.h"
+#include "common/types/type_tree.h"
 #include "formats/arrow/arrow_reader.h"
 #include "formats/convert/arrow_rows.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { ROWS_MAX = 1000 };
+enum { ROWS_MAX = 1000, FIELDS_MAX = 64 };
 
 /* A copied value must be what its text converts to. */
 static void check_copy(const struct arrow_field *field, uint32_t rows, struct column_type type)
@@ -38,19 +39,69 @@ static void check_copy(const struct arrow_field *field, uint32_t rows, struct co
     vector_close(&copied);
 }
 
+/* Writes a type with the field's shape, in which all scalars are `scalar`. It need not be valid. */
+static void make_tree(const struct arrow_field *field, struct column_type scalar,
+                      struct type_node *node)
+{
+    const enum arrow_kind kind = field->type.kind;
+
+    *node = (struct type_node){.type = scalar, .size = 1};
+    if (kind < ARROW_LIST)
+        return;
+    node->type = (struct column_type){.kind = kind == ARROW_STRUCT ? TYPE_STRUCT
+                                              : kind == ARROW_MAP  ? TYPE_MAP
+                                                                   : TYPE_ARRAY};
+    for (uint32_t at = kind == ARROW_MAP ? 2 : 1; at < field->size; at += field[at].size) {
+        struct type_node *child = node + node->size;
+
+        make_tree(&field[at], scalar, child);
+        if (kind == ARROW_STRUCT && field[at].name.len > 0 && field[at].name.len < NAME_BYTES)
+            memcpy(child->name, field[at].name.data, field[at].name.len);
+        node->size += child->size;
+    }
+}
+
+/* The same for nested values. A few bytes can make a long one, so the total is limited. */
+static void check_nested_copy(const struct arrow_field *field, uint32_t rows,
+                              struct column_type scalar)
+{
+    struct type_node tree[FIELDS_MAX];
+    const struct type_rules rules = {.strict = true, .notes_rounding = true, .tree = tree};
+    struct buf copied = BUF_INIT, text = BUF_INIT, parsed = BUF_INIT;
+    struct tg_errmsg msg;
+    size_t bytes = 0;
+
+    make_tree(field, scalar, tree);
+    if (type_tree_validate(tree, tree->size, &msg) != 0 || !arrow_field_has_shape(field, tree))
+        return;
+    for (uint32_t row = 0; row < rows && bytes < 100000; row++, bytes += copied.len) {
+        if (!arrow_field_copy_nested(field, row, tree, NULL, &copied))
+            continue;
+        buf_clear(&text);
+        TG_CHECK(arrow_field_print(field, row, true, &text) == (copied.len == 0));
+        TG_CHECK(copied.len == 0 ||
+                 (type_parse_nested(buf_slice(&text), &rules, &parsed) == TYPE_PARSED &&
+                  slice_equal(buf_slice(&parsed), buf_slice(&copied))));
+    }
+    buf_close(&copied);
+    buf_close(&text);
+    buf_close(&parsed);
+}
+
 static void check_copies(const struct arrow_field *field, uint32_t rows)
 {
-    static const struct column_type types[] = {{.kind = TYPE_BOOLEAN},
-                                               {.kind = TYPE_SMALLINT},
-                                               {.kind = TYPE_LARGEINT},
-                                               {.kind = TYPE_DOUBLE},
-                                               {.kind = TYPE_DECIMAL, .precision = 9, .scale = 2},
-                                               {.kind = TYPE_DATE},
-                                               {.kind = TYPE_DATETIME, .scale = 3},
-                                               {.kind = TYPE_STRING}};
+    static const struct column_type types[] = {
+        {.kind = TYPE_BOOLEAN},  {.kind = TYPE_SMALLINT},
+        {.kind = TYPE_LARGEINT}, {.kind = TYPE_FLOAT},
+        {.kind = TYPE_DOUBLE},   {.kind = TYPE_DECIMAL, .precision = 9, .scale = 2},
+        {.kind = TYPE_DATE},     {.kind = TYPE_DATETIME, .scale = 3},
+        {.kind = TYPE_STRING}};
 
-    for (size_t i = 0; i < sizeof types / sizeof *types; i++)
+    for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
         check_copy(field, rows, types[i]);
+        if (field->type.kind >= ARROW_LIST && field->size <= FIELDS_MAX)
+            check_nested_copy(field, rows, types[i]);
+    }
 }
 
 static void decode(struct slice input)
@@ -81,8 +132,12 @@ static void decode(struct slice input)
 
 static void load(struct slice input)
 {
-    struct row_field fields[] = {{.name = "a", .target = -1}, {.name = "b", .target = -1}};
-    const struct row_mapping mapping = {.field_count = 2, .fields = fields};
+    static const struct type_node list[] = {{.type.kind = TYPE_ARRAY, .size = 2},
+                                            {.type.kind = TYPE_DOUBLE, .size = 1}};
+    struct row_field fields[] = {{.name = "a", .target = -1}, {.name = "b", .target = 0}};
+    struct row_target target = {.type = list->type, .tree = list, .name = "b", .field = 1};
+    const struct row_mapping mapping = {
+        .field_count = 2, .fields = fields, .target_count = 1, .targets = &target};
     const struct load_options options = {.format = LOAD_ARROW};
     struct field_rows rows = {0};
     struct arrow_rows *arrow;
@@ -101,6 +156,7 @@ static void load(struct slice input)
             TG_CHECK(arrow_rows_split(arrow, input.len == 0, &rows) == 0);
             for (uint32_t i = 0; i < rows.rows * rows.columns; i++)
                 TG_CHECK(utf8_valid(rows.text + rows.begins[i], rows.ends[i] - rows.begins[i]));
+            TG_CHECK(rows.values == NULL || rows.values[1]->rows >= rows.rows);
         } while (!rows.done);
     }
     arrow_rows_close(arrow);

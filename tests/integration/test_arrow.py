@@ -292,6 +292,18 @@ def test_zero_bytes_are_no_stream(c):
     assert c.scan("t") == []
 
 
+def load_outcome(c, table, body, **headers):
+    """The number of rows loaded, the report of conversions and the error log."""
+    headers |= {**ARROW, "max_filter_ratio": "1", "timezone": "America/New_York"}
+    headers["report_conversions"] = "true"
+    response = c.load_ok(table, body, headers)
+    log = ""
+    if "ErrorURL" in response:
+        _, _, address, path = response["ErrorURL"].split("/", 3)
+        log = tide.request(address, "GET", "/" + path).text()
+    return response["NumberLoadedRows"], response.get("Conversions"), log
+
+
 def test_copied_values_equal_converted_ones(c):
     """A load with a condition converts every value from text. Others copy those that fit."""
     edges = [sign * 2**bits + n for bits in (7, 15, 31, 63) for sign in (1, -1) for n in (-1, 0)]
@@ -299,6 +311,7 @@ def test_copied_values_equal_converted_ones(c):
     seconds = [-1, *twice, -30610224000, 253370678400, 253402300799, 2**40]
     cents = [Decimal(n) / 100 for n in (-1, 999, 1000, -1000, 2**63, 2**64 + 1, -(2**64) - 1)]
     offsets = pa.array([0, 1, 2], pa.int32()).buffers()[1]
+    entries = [{"1": b"a", "2": None}, {"1": b"a", "01": b"b"}, {"1": b"ab"}, {"1": b"\xff"}]
     cases = [
         ("BOOLEAN", pa.array([True, False])),
         *((t, pa.array(map(Decimal, edges))) for t in ("TINYINT", "SMALLINT", "INT", "LARGEINT")),
@@ -318,22 +331,18 @@ def test_copied_values_equal_converted_ones(c):
             "STRING",
             pa.Array.from_buffers(pa.binary(), 2, [None, offsets, pa.py_buffer("é".encode())]),
         ),
+        ("ARRAY<FLOAT> NOT NULL", pa.array([[0.5, None, -0.0, 1e999], [], [0.1 + 0.2], [1e300]])),
+        ("ARRAY<DATETIME>", pa.array([[s] for s in seconds], pa.list_(pa.timestamp("s", "UTC")))),
+        ("MAP<INT,CHAR(1)>", pa.array(entries, pa.map_(pa.utf8(), pa.binary()))),
+        ("STRUCT<A:INT,b:BOOLEAN>", pa.array([{"a": 1, "b": True}, {"a": 2**40}])),
+        ("STRUCT<b:INT,a:INT>", pa.array([{"a": 1, "b": 2}])),
+        ("STRUCT<a:INT>", pa.array([{"a": 1, "b": 2}, {"a": 1}])),
         ("INT NOT NULL", pa.array([1])),
         ("INT UNSIGNED", pa.array([-1, 1, 2**32])),
         ("ENUM('a','b')", pa.array(["a", "c"])),
     ]
     c.sql("CREATE TABLE d.p (k INT, v INT) DUPLICATE KEY(k) PARTITION BY RANGE(k) "
           "(PARTITION a VALUES LESS THAN ('1'))")  # fmt: skip
-
-    def outcome(table, body, **headers):
-        headers |= {**ARROW, "max_filter_ratio": "1", "timezone": "America/New_York"}
-        headers["report_conversions"] = "true"
-        response = c.load_ok(table, body, headers)
-        log = ""
-        if "ErrorURL" in response:
-            _, _, address, path = response["ErrorURL"].split("/", 3)
-            log = tide.request(address, "GET", "/" + path).text()
-        return response["NumberLoadedRows"], response.get("Conversions"), log
 
     for i, (type_, values) in enumerate(cases):
         c.create_table(f"t{i}", f"k INT, v {type_}")
@@ -343,13 +352,33 @@ def test_copied_values_equal_converted_ones(c):
             rows = pa.table({"k": range(len(values)), "v": values})
             # Each value alone, so that no other keeps it from being copied, and then in pairs.
             body = stream(*(rows.slice(at, size) for size in (1, 2) for at in range(len(rows))))
-            outcomes.append((outcome(f"t{i}", body, **headers), sorted(c.scan(f"t{i}"))))
+            outcomes.append((load_outcome(c, f"t{i}", body, **headers), sorted(c.scan(f"t{i}"))))
             c.sql(f"TRUNCATE TABLE d.t{i}")
         assert outcomes[0] == outcomes[1], type_
-    assert "1\t\\N" in outcome("p", stream({"k": [0, 1], "v": [5, None]}))[2]
+    assert "1\t\\N" in load_outcome(c, "p", stream({"k": [0, 1], "v": [5, None]}))[2]
     c.create_table("u", "k DATETIME, v INT", key="UNIQUE")
-    loaded, _, log = outcome("u", stream({"k": pa.array(twice, pa.timestamp("s", "UTC"))}))
+    loaded, _, log = load_outcome(c, "u", stream({"k": pa.array(twice, pa.timestamp("s", "UTC"))}))
     assert loaded == 1 and "cannot hold the value exactly" in log
+
+
+def test_nested_values_that_end_a_batch(c):
+    """Long values fill a batch of rows, and one that needs its text begins the next batch."""
+    count = 2500
+    texts = [b"\xff" if k % 701 == 5 else b"\\N" for k in range(count)]
+    first = [[b"\xff" if k % 601 == 7 else b"x" * (k % 1500)] for k in range(count)]
+    second = [None if k % 9 == 0 else {"n": 2**40 if k % 997 == 1 else k} for k in range(count)]
+    first[2000:2003] = [b"y" * 700_000], [b"z" * (2**20 - 4)], [b"z" * 2**20]
+    body = stream({"k": range(count), "a": first, "s": texts, "b": second})
+    c.create_table("t", "k INT, a ARRAY<STRING>, s STRING, b STRUCT<n:INT>")
+    for mode in {}, {"strict_mode": "true"}:
+        outcomes = []
+        for headers in mode, mode | {"where": "k >= 0"}:
+            loaded, conversions, log = load_outcome(c, "t", body, **headers)
+            # The log has the unreadable rows of each batch first.
+            outcomes.append((loaded, conversions, sorted(log.splitlines()), sorted(c.scan("t"))))
+            c.sql("TRUNCATE TABLE d.t")
+        assert outcomes[0] == outcomes[1]
+        assert loaded == count - 9 - (4 if mode else 0)
 
 
 def test_bytes_are_never_read_as_their_hex_text(c):
