@@ -10,6 +10,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/utf8.h"
+#include "formats/text/csv_scan.h"
 #include "formats/text/csv_splitter.h"
 
 enum { READ_BYTES = 1024 * 1024, UTF8_BYTES_MAX = 4, NAME_SHOWN_MAX = 200 };
@@ -64,8 +65,8 @@ int survey_read(struct survey *s)
             "a row is longer than %d bytes; look for an unclosed quote, or use --quote ''",
             CSV_ROW_BYTES_MAX);
     size_t end = s->text.len + MAX(READ_BYTES, s->text.len);
-    /* csv_field_decode writes after the end of the text. */
-    TG_CHECK_MEMORY(buf_reserve(&s->text, 2 * end) == 0);
+    /* After the end of the text, csv_field_decode writes and a csv_cursor reads. */
+    TG_CHECK_MEMORY(buf_reserve(&s->text, 2 * end + CSV_SCAN_PADDING) == 0);
     while (!s->ended && s->text.len < end) {
         size_t n;
         int err = s->source->read(s->source, s->text.data + s->text.len, end - s->text.len,
@@ -139,13 +140,6 @@ static void name_ignored(struct survey *s, uint32_t field, struct slice given)
 bool survey_needs_values(const struct survey *s)
 {
     return s->table->inferred || s->options->evolution != NULL;
-}
-
-bool survey_is_new_column(const struct survey *s, int column)
-{
-    const struct evolution *evolution = s->options->evolution;
-
-    return s->table->inferred || (evolution != NULL && column >= (int)evolution->count);
 }
 
 /* An evolving table gets no second column for a name that it has, perhaps in another case: the order of

@@ -75,6 +75,11 @@ int survey_link_fields(struct survey *survey);
 bool survey_needs_values(const struct survey *survey);
 /* Whether this column is new, so that its values go to its type_guess. Those of any other column go to the
  * evolution, if there is one. */
-bool survey_is_new_column(const struct survey *survey, int column);
+static inline bool survey_is_new_column(const struct survey *survey, int column)
+{
+    const struct evolution *evolution = survey->options->evolution;
+
+    return survey->table->inferred || (evolution != NULL && column >= (int)evolution->count);
+}
 
 #endif

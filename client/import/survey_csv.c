@@ -9,13 +9,12 @@
 #include <sys/param.h>
 
 #include "client/import/first_line.h"
-#include "formats/text/csv_row.h"
+#include "formats/text/csv_cursor.h"
 
+/* Reads the rows of the window that are not blank. */
 struct row {
-    struct csv_row split;
-    uint32_t count;
-    uint32_t begins[COLUMNS_MAX];
-    uint32_t ends[COLUMNS_MAX];
+    struct csv_cursor cursor;
+    uint32_t count; /* fields of the current row that have positions */
 };
 
 /* How well a dialect fits the window. */
@@ -30,28 +29,40 @@ struct fit {
     size_t end;       /* of the last row in the window */
 };
 
-/* Splits the next row of the window that is not blank. */
-static bool next_row(const struct survey *s, const struct csv_format *format, size_t *at,
-                     struct row *row)
+/* Starts before the row at this offset of the window. */
+static void start_rows(const struct survey *s, const struct csv_format *format, size_t at,
+                       struct row *row)
 {
-    while (csv_row_split(format, s->text.data, *at, s->text.len, s->ended, row->begins, row->ends,
-                         &row->split)) {
-        row->count = MIN(row->split.found, COLUMNS_MAX);
-        uint32_t last = row->count - 1;
-        if (row->ends[last] > row->begins[last] && s->text.data[row->ends[last] - 1] == '\r')
-            row->ends[last]--;
-        *at = row->split.next;
-        if (row->ends[last] > row->begins[0])
+    csv_cursor_init(&row->cursor, format, s->text.data, at, s->text.len, s->ended);
+}
+
+static bool next_row(const struct survey *s, struct row *row)
+{
+    struct csv_cursor *cursor = &row->cursor;
+
+    while (csv_cursor_next(cursor)) {
+        row->count = MIN(cursor->row.found, COLUMNS_MAX);
+        uint32_t *end = &cursor->ends[row->count - 1];
+        if (*end > cursor->begins[row->count - 1] && s->text.data[*end - 1] == '\r')
+            --*end;
+        if (*end > cursor->begins[0])
             return true;
     }
     return false;
+}
+
+/* With its quotes. */
+static struct slice raw_field(const struct survey *s, const struct row *row, uint32_t i)
+{
+    return slice_of(s->text.data + row->cursor.begins[i],
+                    row->cursor.ends[i] - row->cursor.begins[i]);
 }
 
 /* Unquoted. Valid until the next call. *is_literal tells a \N that is text from one that is NULL. */
 static struct slice field_value(const struct survey *s, const struct csv_format *format,
                                 const struct row *row, uint32_t i, bool *is_literal)
 {
-    struct csv_field field = {.begin = row->begins[i], .end = row->ends[i]};
+    struct csv_field field = {.begin = row->cursor.begins[i], .end = row->cursor.ends[i]};
     size_t side = s->text.len;
 
     csv_field_decode(format, s->text.data, &side, &field);
@@ -73,8 +84,15 @@ static struct slice field_text(const struct survey *s, const struct csv_format *
     return text;
 }
 
-static bool is_well_quoted(const struct csv_format *format, const uint8_t *text, size_t len)
+/* Whether a field that begins with a quote ends with the quote that closes it. */
+static bool is_well_quoted(const struct csv_format *format, const struct row *row,
+                           struct slice field)
 {
+    const uint8_t *text = field.data;
+    const size_t len = field.len;
+
+    if (row->cursor.is_regular)
+        return text[len - 1] == format->enclose;
     for (size_t i = 1; i < len; i++) {
         if (text[i] == format->enclose && (i + 1 == len || text[i + 1] != format->enclose))
             return i + 1 == len;
@@ -85,26 +103,28 @@ static bool is_well_quoted(const struct csv_format *format, const uint8_t *text,
 
 static struct fit measure(const struct survey *s, const struct csv_format *format)
 {
-    struct fit fit = {.end = s->at};
+    struct fit fit = {0};
     struct row row;
+    const struct csv_row *split = &row.cursor.row;
 
-    for (; next_row(s, format, &fit.end, &row); fit.rows++) {
+    for (start_rows(s, format, s->at, &row); next_row(s, &row); fit.rows++) {
         if (fit.rows == 0)
-            fit.columns = row.split.found;
-        fit.ragged += row.split.found != fit.columns;
-        fit.wider += row.split.found > fit.columns;
+            fit.columns = split->found;
+        fit.ragged += split->found != fit.columns;
+        fit.wider += split->found > fit.columns;
         for (uint32_t i = 0; i < row.count; i++) {
-            const uint8_t *text = s->text.data + row.begins[i];
-            size_t len = row.ends[i] - row.begins[i];
+            const struct slice field = raw_field(s, &row, i);
 
-            if (len == 0 || text[0] != format->enclose)
+            /* The byte is tested first, because it is the more predictable. The window is padded. */
+            if (field.data[0] != format->enclose || field.len == 0)
                 continue;
-            bool well = is_well_quoted(format, text, len);
+            bool well = is_well_quoted(format, &row, field);
             ++*(well ? &fit.quoted : &fit.misquoted);
-            fit.merged +=
-                !well && !row.split.open && memchr(text, format->line.bytes[0], len) != NULL;
+            fit.merged += !well && !split->open &&
+                          memchr(field.data, format->line.bytes[0], field.len) != NULL;
         }
     }
+    fit.end = split->next;
     return fit;
 }
 
@@ -142,10 +162,10 @@ static struct fit choose_quoting(const struct survey *s, struct csv_format *form
 static uint32_t count_known_names(const struct survey *s, const struct csv_format *format)
 {
     struct row row;
-    size_t at = s->at;
     uint32_t known = 0;
 
-    if (next_row(s, format, &at, &row))
+    start_rows(s, format, s->at, &row);
+    if (next_row(s, &row))
         for (uint32_t i = 0; i < row.count; i++)
             known += column_list_match(s->table, field_text(s, format, &row, i), NULL) >= 0;
     return known;
@@ -306,14 +326,16 @@ static int classify_first_line(const struct survey *s, const struct csv_format *
                                const struct row *first, size_t data_at)
 {
     struct line_sample sample = {.columns = first->count};
-    struct row row = *first;
+    struct row row;
 
     if (s->options->first_line != FIRST_LINE_DETECT)
         return (int)s->options->first_line;
-    do
+    for (uint32_t i = 0; i < first->count; i++)
+        line_sample_add(&sample, field_text(s, format, first, i));
+    start_rows(s, format, data_at, &row);
+    while (!line_sample_is_full(&sample) && next_row(s, &row))
         for (uint32_t i = 0; row.count == first->count && i < row.count; i++)
             line_sample_add(&sample, field_text(s, format, &row, i));
-    while (!line_sample_is_full(&sample) && next_row(s, format, &data_at, &row));
     int result = judge_sample(s, format, first, &sample);
     buf_close(&sample.cells);
     return result;
@@ -344,7 +366,7 @@ static int name_fields(struct survey *s, const struct csv_format *format, const 
         if (first->count != s->table->count || column_list_find(s->table, slice_str(number)) < 0)
             return check_positions(s);
     }
-    if (first->split.found > first->count)
+    if (first->cursor.row.found > first->count)
         return tg_fail(s->msg, TG_LIMIT, "more than %d columns", COLUMNS_MAX);
     for (uint32_t i = 0; i < first->count; i++) {
         snprintf(number, sizeof number, "c%u", i + 1);
@@ -357,14 +379,23 @@ static int name_fields(struct survey *s, const struct csv_format *format, const 
     return err;
 }
 
-static void add_value(struct survey *s, uint32_t field, struct slice value)
+/* Passes each value of a row that is not NULL to the type of its column. */
+static void add_values(struct survey *s, const struct csv_format *format, const struct row *row)
 {
-    const int column = s->fields.count > 0 ? s->fields.targets[field] : (int)field;
+    for (uint32_t i = 0; i < row->count; i++) {
+        const int column = s->fields.count > 0 ? s->fields.targets[i] : (int)i;
+        struct slice value = raw_field(s, row, i);
+        bool is_literal = false;
 
-    if (survey_is_new_column(s, column))
-        type_guess_add(&s->table->types[column], VALUE_FIELD, value, s->options->zone);
-    else
-        evolution_add_text(s->options->evolution, (uint32_t)column, value);
+        if (!row->cursor.is_regular || value.data[0] == format->enclose)
+            value = field_value(s, format, row, i, &is_literal);
+        if (value.data[0] == '\\' && !is_literal && slice_equal_str(value, "\\N"))
+            continue;
+        if (survey_is_new_column(s, column))
+            type_guess_add(&s->table->types[column], VALUE_FIELD, value, s->options->zone);
+        else
+            evolution_add_text(s->options->evolution, (uint32_t)column, value);
+    }
 }
 
 /* A row with other fields would fail the load only after the table had been created or altered, with types that
@@ -375,21 +406,17 @@ static int infer_types(struct survey *s, const struct csv_format *format, size_t
     const uint32_t count = s->fields.count > 0 ? s->fields.count : s->table->count;
     struct row row;
 
-    while (next_row(s, format, &at, &row)) {
-        if (row.split.found != count && !s->options->skips_bad_rows)
-            return tg_fail(s->msg, TG_INVALID,
-                           "line %" PRIu64
-                           " has %u field%s instead of %u; correct the file, or skip such "
-                           "rows with --max-filter-ratio",
-                           survey_line_number(s, row.begins[0]), row.split.found,
-                           row.split.found == 1 ? "" : "s", count);
-        for (uint32_t i = 0; row.count == count && i < row.count; i++) {
-            bool is_literal;
-            struct slice value = field_value(s, format, &row, i, &is_literal);
+    for (start_rows(s, format, at, &row); next_row(s, &row);) {
+        const uint32_t found = row.cursor.row.found;
 
-            if (is_literal || !slice_equal_str(value, "\\N"))
-                add_value(s, i, value);
-        }
+        if (found != count && !s->options->skips_bad_rows)
+            return tg_fail(
+                s->msg, TG_INVALID,
+                "line %" PRIu64 " has %u field%s instead of %u; correct the file, or skip such "
+                "rows with --max-filter-ratio",
+                survey_line_number(s, row.cursor.begins[0]), found, found == 1 ? "" : "s", count);
+        if (row.count == count)
+            add_values(s, format, &row);
     }
     return 0;
 }
@@ -494,12 +521,11 @@ static int skip_header(const struct survey *s, const struct csv_format *format, 
 {
     struct row row;
 
+    start_rows(s, format, *at, &row);
     for (uint64_t i = 1; i < s->options->header_lines; i++) {
-        if (!csv_row_split(format, s->text.data, *at, s->text.len, s->ended, row.begins, row.ends,
-                           &row.split) ||
-            row.split.open)
+        if (!csv_cursor_next(&row.cursor) || row.cursor.row.open)
             return tg_fail(s->msg, TG_INVALID, "its first MiB has fewer lines than --header-lines");
-        *at = row.split.next;
+        *at = row.cursor.row.next;
     }
     return 0;
 }
@@ -508,7 +534,6 @@ int survey_csv(struct survey *s)
 {
     struct csv_format format;
     struct row first;
-    size_t after_first;
     int err = skip_lines(s);
 
     if (err != 0)
@@ -516,10 +541,10 @@ int survey_csv(struct survey *s)
     if (s->options->skip_lines > 0)
         s->skip = s->offset + s->at;
     for (;;) {
-        after_first = s->at;
         if ((err = choose_dialect(s, &format)) != 0)
             return err;
-        if (next_row(s, &format, &after_first, &first))
+        start_rows(s, &format, s->at, &first);
+        if (next_row(s, &first))
             break;
         if (s->ended) {
             buf_append_str(s->description, "empty");
@@ -528,6 +553,7 @@ int survey_csv(struct survey *s)
         if ((err = survey_read(s)) != 0)
             return err;
     }
+    size_t after_first = first.cursor.row.next;
     if ((err = skip_header(s, &format, &after_first)) != 0)
         return err;
     int first_line = classify_first_line(s, &format, &first, after_first);

@@ -23,15 +23,22 @@ void json_scan_init(struct json_scan *scan)
 /* Returns the offset after the closing quote, or len if the string continues. */
 static size_t scan_string(struct json_scan *scan, const uint8_t *text, size_t at, size_t len)
 {
-    for (; at < len; at++) {
+    while (at < len) {
         if (scan->escaped) {
             scan->escaped = false;
-        } else if (text[at] == '\\') {
-            scan->escaped = true;
-        } else if (text[at] == '"') {
-            scan->in_string = false;
-            return at + 1;
+            at++;
+            continue;
         }
+        const uint8_t *quote = memchr(text + at, '"', len - at);
+        const size_t end = quote != NULL ? (size_t)(quote - text) : len;
+
+        for (size_t i = end; i > at && text[i - 1] == '\\'; i--)
+            scan->escaped = !scan->escaped;
+        if (quote != NULL && !scan->escaped) {
+            scan->in_string = false;
+            return end + 1;
+        }
+        at = end;
     }
     return len;
 }

@@ -10,7 +10,8 @@
 static bool matches(const struct load_separator *separator, const uint8_t *text, size_t at,
                     size_t len)
 {
-    return len - at >= separator->len && memcmp(text + at, separator->bytes, separator->len) == 0;
+    return len - at >= separator->len && text[at] == separator->bytes[0] &&
+           (separator->len == 1 || memcmp(text + at, separator->bytes, separator->len) == 0);
 }
 
 /* Whether a column separator starts at `at`. An overlapping line delimiter takes precedence. */

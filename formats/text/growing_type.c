@@ -276,16 +276,18 @@ static void fit_scalar(const struct path *path, struct growth *growth, struct sl
 {
     struct growing_type *node = path->node;
 
+    if (type_is_document(node->type) || holds(node->type, text, growth))
+        return;
     if (!type_is_bytes(node->type)) {
         const bool is_true = ascii_equal_nocase(text, "true");
 
         if (path->parent == NULL && is_missing(text, growth))
             return;
-        if (is_true || ascii_equal_nocase(text, "false"))
-            text = slice_str(is_true ? "1" : "0");
+        if (is_true || ascii_equal_nocase(text, "false")) {
+            fit_scalar(path, growth, slice_str(is_true ? "1" : "0"));
+            return;
+        }
     }
-    if (type_is_document(node->type) || holds(node->type, text, growth))
-        return;
     if (node->fixed_as == NULL && widen(&node->type, text, growth))
         mark_changed(path);
     else if (!rounds(node->type, text, growth))

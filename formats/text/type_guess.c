@@ -43,11 +43,16 @@ struct number {
     bool has_exponent;
 };
 
+static bool is_digit(uint8_t c)
+{
+    return c >= '0' && c <= '9';
+}
+
 static size_t count_digits(struct slice text, size_t from)
 {
     size_t at = from;
 
-    while (at < text.len && isdigit(text.data[at]))
+    while (at < text.len && is_digit(text.data[at]))
         at++;
     return at - from;
 }
@@ -80,7 +85,7 @@ static bool read_number(struct slice text, struct number *n)
         return false;
     if (n->has_exponent &&
         (tolower(text.data[end]) != 'e' || !read_exponent(text, end + 1, &exponent) ||
-         (fraction == 0 && isdigit(text.data[end + 1]) &&
+         (fraction == 0 && is_digit(text.data[end + 1]) &&
           (whole > 1 || (text.data[start] == '0' && exponent != 0)))))
         return false;
     for (size_t i = start; i < end; i++) {
@@ -188,7 +193,7 @@ static unsigned add_time(struct type_guess *guess, struct slice text, const stru
         colons += masked[at] == ':';
         if (masked[at] == '.' || masked[at] == ',')
             guess->scale = DATETIME_SCALE_MAX;
-        if (isdigit(masked[at]))
+        if (is_digit(masked[at]))
             masked[at] = '0';
     }
     *spelling += checksum64(masked, text.len);
@@ -211,12 +216,29 @@ static unsigned add_typed(struct type_guess *guess, enum value_kind kind, struct
     return AS_BOOLEAN;
 }
 
+static bool starts_with(struct slice text, const char *word)
+{
+    return text.len >= strlen(word) && memcmp(text.data, word, strlen(word)) == 0;
+}
+
+/* Whether the start of a string leaves it possible that the string is JSON text. It spares the parser
+ * words and dates. */
+static bool may_be_json(struct slice text)
+{
+    const size_t digits = count_digits(text, 0);
+
+    if (digits > 0)
+        return digits == text.len || strchr(" \t\r\n.eE", text.data[digits]) != NULL;
+    return (text.len > 0 && strchr(" \t\r\n\"[{-", text.data[0]) != NULL) ||
+           starts_with(text, "true") || starts_with(text, "false") || starts_with(text, "null");
+}
+
 /* A JSON column takes a string that holds JSON text for that text, so "1" would become 1. A text
  * column cannot tell true from "true", and a key stores it as 1. */
 static unsigned add_untyped(struct type_guess *guess, enum value_kind kind, struct slice text)
 {
     if (kind == VALUE_STRING && !guess->has_number_string && text.len > 0 &&
-        (isdigit(text.data[0]) || text.data[0] == '-')) {
+        (is_digit(text.data[0]) || text.data[0] == '-')) {
         struct number n;
 
         guess->has_number_string = read_number(text, &n);
@@ -225,19 +247,25 @@ static unsigned add_untyped(struct type_guess *guess, enum value_kind kind, stru
         return kind == VALUE_FIELD ? AS_TEXT : kind == VALUE_BOOLEAN ? AS_JSON : AS_TEXT | AS_JSON;
     if (guess->excluded & AS_JSON)
         return AS_TEXT;
-    bool is_json = text.len > 0 && strchr(" \t\r\n\"[{-0123456789tfn", text.data[0]) != NULL &&
-                   type_check_bytes((struct column_type){.kind = TYPE_JSON},
-                                    (const char *)text.data, text.len) == TYPE_PARSED;
+    bool is_json =
+        may_be_json(text) && type_check_bytes((struct column_type){.kind = TYPE_JSON},
+                                              (const char *)text.data, text.len) == TYPE_PARSED;
     return is_json ? AS_TEXT : AS_TEXT | AS_JSON;
+}
+
+/* Whether a text that is not empty begins as all of TYPE_GUESS_MARKERS do, and is no longer than they. */
+static bool may_be_marker(struct slice text)
+{
+    return (text.data[0] | 0x20) == 'n' && text.len <= strlen("null");
 }
 
 bool type_guess_is_marker(struct slice text)
 {
-    return text.len == 0 || ascii_list_has(TYPE_GUESS_MARKERS, ',', text);
+    return text.len == 0 || (may_be_marker(text) && ascii_list_has(TYPE_GUESS_MARKERS, ',', text));
 }
 
-void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice text,
-                    const struct time_zone *zone)
+void type_guess_add_slowly(struct type_guess *guess, enum value_kind kind, struct slice text,
+                           const struct time_zone *zone)
 {
     if (kind == VALUE_FIELD && text.len == 0) { /* NULL in any but a text column */
         guess->may_merge = true;
@@ -267,6 +295,65 @@ void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice
         guess->has_value = true;
     }
     guess->excluded |= ~holders;
+}
+
+/* Whether the text is a number without an exponent that has no more digits than the earlier ones, and shows
+ * nothing new about dots, negative zeros or DOUBLE. */
+static bool is_like_earlier_numbers(const struct type_guess *guess, struct slice text)
+{
+    const size_t start = text.data[0] == '-', whole = count_digits(text, start);
+    const size_t dot = start + whole, fraction = dot < text.len ? text.len - dot - 1 : 0;
+
+    if (whole == 0)
+        return false;
+    if (dot < text.len && (text.data[dot] != '.' || fraction == 0 || !guess->has_decimal_dot ||
+                           count_digits(text, dot + 1) != fraction))
+        return false;
+    const bool is_below_one = text.data[start] == '0';
+    const bool may_be_negative_zero = start > 0 && text.data[text.len - 1] == '0';
+
+    if (is_below_one && (whole > 1 || may_be_negative_zero))
+        return false;
+    return whole - is_below_one <= guess->digits && fraction <= guess->scale &&
+           (whole + fraction <= DBL_DIG || (guess->excluded & AS_DOUBLE));
+}
+
+static bool is_plain_date(struct slice text)
+{
+    union type_value value;
+
+    return text.len == DATE_BYTES && text.data[4] == '-' && text.data[7] == '-' &&
+           count_digits(text, 0) == 4 && is_digit(text.data[DATE_BYTES - 1]) &&
+           parses_as((struct column_type){.kind = TYPE_DATE}, text, NULL, &value);
+}
+
+/* Whether a value that is not empty affects the choice of a type only by its length and by being counted,
+ * as most do. May return false for such a value. */
+static bool is_like_earlier(const struct type_guess *guess, enum value_kind kind, struct slice text)
+{
+    const unsigned left = ~guess->excluded;
+
+    if (!guess->has_value || !(guess->kinds & 1u << kind))
+        return false;
+    /* In a text column, the start of a number still tells of decimal commas, and a string may be JSON. */
+    if (!(left & AS_TYPED))
+        return text.data[0] > '9' && (kind == VALUE_FIELD || !may_be_json(text));
+    if (guess->spelling != 0)
+        return false;
+    if (left & AS_DECIMAL)
+        return kind != VALUE_STRING && is_like_earlier_numbers(guess, text);
+    return (left & AS_DATE) && is_plain_date(text);
+}
+
+void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice text,
+                    const struct time_zone *zone)
+{
+    if (text.len == 0 || !is_like_earlier(guess, kind, text)) {
+        type_guess_add_slowly(guess, kind, text, zone);
+        return;
+    }
+    guess->longest = MAX(guess->longest, text.len);
+    guess->values++;
 }
 
 bool type_guess_is_typed(const struct type_guess *guess)

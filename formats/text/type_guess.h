@@ -47,6 +47,9 @@ struct type_guess {
 /* `text` is unquoted but not trimmed. NULL values are not added. `zone` is that of the load. */
 void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice text,
                     const struct time_zone *zone);
+/* The same without the shortcut for a value that is like the earlier ones. Tests compare the two. */
+void type_guess_add_slowly(struct type_guess *guess, enum value_kind kind, struct slice text,
+                           const struct time_zone *zone);
 /* Whether the text is empty, or stands for a missing value as NULL and n/a do. */
 bool type_guess_is_marker(struct slice text);
 /* Whether all values are numbers, times or booleans, and there is one. */

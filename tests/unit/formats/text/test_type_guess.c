@@ -146,6 +146,108 @@ static void test_types_hold_their_values(void **state)
     time_zone_close(&zone);
 }
 
+/* Prints all that the users of a guess can learn from it. */
+static void describe(struct type_guess guess, struct buf *out)
+{
+    buf_clear(out);
+    buf_printf(out, "%zu %zu %d %d %d", (size_t)guess.values, guess.longest,
+               guess.has_decimal_comma, type_guess_is_typed(&guess), type_guess_is_instant(&guess));
+    for (enum column_role role = ROLE_VALUE; role <= ROLE_UNIQUE_KEY; role++) {
+        for (int keep_markers = 0; keep_markers < 2; keep_markers++) {
+            struct column_type type;
+
+            buf_append_u8(out, ' ');
+            if (type_guess_choose(&guess, role, keep_markers, &type, NULL) == 0)
+                type_print_name(type, out);
+        }
+    }
+    buf_append_str(out, type_guess_keep_grouped(&guess) ? " grouped" : "");
+}
+
+static void test_shortcut_changes_nothing(void **state)
+{
+    static const char *const SHORT_NUMBERS[] = {
+        "|||||| ",
+        "||-",
+        "0|0|1|25|120|00||123456|9007199254740993",
+        "||.|.0|.5|.25|.200|.125|,5|.1234567891|.1234567890|.12345678912|.5.5|e1",
+        "|||||| ",
+        NULL};
+    static const char *const DATES[] = {"2024|2023|0000|2 24| 024", "-02-|-02-|-10-|-13-|/02/",
+                                        "28|29|27|00|1 | 1|1Z",
+                                        "||||| | 02:30:00|T02:30:00Z|T02:30:00.5+01:00", NULL};
+    static const char *const TEXTS[] = {
+        "a|word|n/a|NULL|none|true|TRUE|truer|false|null|{}|[1]|[|1|1,5|1x|-|\"a\"| a|", NULL};
+    const char *const *const families[] = {SHORT_NUMBERS, SHORT_NUMBERS, NUMBERS, DATES, TEXTS};
+    struct buf fast_text = BUF_INIT, slow_text = BUF_INIT;
+    struct random_seeded seeded;
+    struct time_zone zone;
+
+    (void)state;
+    random_seeded_init(&seeded, 1);
+    assert_int_equal(time_zone_open("Europe/Berlin", &zone), 0);
+    for (int round = 0; round < ROUNDS; round++) {
+        struct type_guess fast = {0}, slow = {0};
+        enum value_kind kind = (enum value_kind)(round % 3);
+        char text[TEXT_BYTES];
+        uint64_t choices[6];
+
+        random_fill(&seeded.source, choices, sizeof choices);
+        for (int i = 0; i < 6; i++) {
+            const bool is_stray = random_below(&seeded.source, 10) == 0;
+
+            if (random_below(&seeded.source, 20) == 0)
+                kind = (enum value_kind)random_below(&seeded.source, VALUE_DOCUMENT + 1);
+            choices[random_below(&seeded.source, 4)] = random_u64(&seeded.source);
+            make_value(is_stray ? TEXTS : families[round % 5], choices, text);
+            type_guess_add(&fast, kind, slice_str(text), &zone);
+            type_guess_add_slowly(&slow, kind, slice_str(text), &zone);
+            describe(fast, &fast_text);
+            describe(slow, &slow_text);
+            assert_string_equal(buf_cstr(&fast_text), buf_cstr(&slow_text));
+        }
+    }
+    buf_close(&fast_text);
+    buf_close(&slow_text);
+    time_zone_close(&zone);
+}
+
+static void test_markers_are_recognized(void **state)
+{
+    (void)state;
+    for (const char *at = TYPE_GUESS_MARKERS; *at != '\0'; at += *at == ',') {
+        const size_t len = strcspn(at, ",");
+
+        assert_true(type_guess_is_marker(slice_of(at, len)));
+        at += len;
+    }
+    assert_true(type_guess_is_marker(slice_str("N/A")));
+    assert_false(type_guess_is_marker(slice_str("no")));
+}
+
+/* A JSON column would take such a string for the value that it spells. */
+static void test_strings_that_hold_json_exclude_json(void **state)
+{
+    static const char *const PARTS[] = {"||| |\n|-", "|0|12|true|false|null|tru|nul|{}|[1]|\"a\"|a",
+                                        "|||.5|.|e3|E3|-01| |\t|\r|\n|x", NULL};
+    const struct column_type json = {.kind = TYPE_JSON};
+
+    (void)state;
+    for (uint64_t i = 0; i < 6 * 12 * 13; i++) {
+        struct type_guess guess = {0};
+        struct column_type type;
+        char text[TEXT_BYTES];
+
+        make_value(PARTS, (uint64_t[]){i, i / 6, i / (6 * 12)}, text);
+        type_guess_add(&guess, VALUE_DOCUMENT, slice_str("{}"), NULL);
+        type_guess_add(&guess, VALUE_STRING, slice_str(text), NULL);
+        assert_int_equal(type_guess_choose(&guess, ROLE_VALUE, true, &type, NULL), 0);
+        assert_int_equal(type.kind, type_check_bytes(json, text, strlen(text)) == TYPE_PARSED
+                                        ? TYPE_STRING
+                                        : TYPE_JSON);
+    }
+}
+
 static void test_usual_values_get_usual_types(void **state)
 {
     static const struct {
@@ -186,6 +288,9 @@ static void test_usual_values_get_usual_types(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_types_hold_their_values),
+                                       cmocka_unit_test(test_shortcut_changes_nothing),
+                                       cmocka_unit_test(test_markers_are_recognized),
+                                       cmocka_unit_test(test_strings_that_hold_json_exclude_json),
                                        cmocka_unit_test(test_usual_values_get_usual_types)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
