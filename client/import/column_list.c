@@ -224,7 +224,8 @@ static bool may_need_fraction(const struct column_list *list, uint32_t index,
 }
 
 /* The first column that keeps its type as a key, apart from STRING becoming VARCHAR. Returns list->count if
- * there is none, or if that column may have to widen. */
+ * there is none, or if that column may have to widen. Long fractions count as a DECIMAL here, so that the
+ * order of the columns does not depend on the length of a fraction. */
 static uint32_t sort_column(const struct column_list *list, bool keep_markers)
 {
     for (uint32_t i = 0; i < list->count; i++) {
@@ -234,7 +235,9 @@ static uint32_t sort_column(const struct column_list *list, bool keep_markers)
             type_guess_choose(&list->types[i], ROLE_VALUE, keep_markers, &value, NULL) != 0 ||
             type_guess_choose(&list->types[i], ROLE_SORT_KEY, keep_markers, &key, NULL) != 0)
             continue;
-        if (key.kind == value.kind || value.kind == TYPE_STRING)
+        const bool has_long_fractions =
+            value.kind == TYPE_DOUBLE && key.kind == TYPE_DECIMAL && !list->types[i].has_float;
+        if (key.kind == value.kind || value.kind == TYPE_STRING || has_long_fractions)
             return may_need_fraction(list, i, key) ? list->count : i;
     }
     return list->count;

@@ -29,6 +29,7 @@ enum {
     BIGINT_DIGITS = 18,
     SPARE_DIGITS = 3,      /* of a DECIMAL, for the values of later files */
     LONG_SPARE_DIGITS = 9, /* the same if it takes 16 bytes */
+    SHORT_SCALE_MAX = 9,   /* a longer fraction suggests a float that a program has printed */
     EXPONENT_DIGITS_MAX = 3,
     DATE_BYTES = sizeof "YYYY-MM-DD" - 1,
     TIME_BYTES_MAX = 96
@@ -162,6 +163,8 @@ static unsigned add_number(struct type_guess *guess, struct slice text)
     guess->digits = MAX(guess->digits, (size_t)MAX(n.point, 0));
     guess->scale = MAX(guess->scale, (size_t)MAX(n.scale, 0));
     guess->has_float |= n.has_exponent;
+    guess->has_fixed_scale |=
+        !n.has_exponent && n.scale > SHORT_SCALE_MAX && text.data[text.len - 1] == '0';
     guess->may_merge |= n.count == 0 && text.data[0] == '-';
     return AS_DECIMAL | (n.scale == 0 && !n.has_exponent ? AS_INTEGER : 0) |
            (!(guess->excluded & AS_DOUBLE) && double_holds(text, &n) ? AS_DOUBLE : 0);
@@ -314,8 +317,10 @@ static bool is_like_earlier_numbers(const struct type_guess *guess, struct slice
 
     if (is_below_one && (whole > 1 || may_be_negative_zero))
         return false;
+    const bool is_short = whole + fraction <= DBL_DIG && fraction <= SHORT_SCALE_MAX;
+
     return whole - is_below_one <= guess->digits && fraction <= guess->scale &&
-           (whole + fraction <= DBL_DIG || (guess->excluded & AS_DOUBLE));
+           (is_short || (guess->excluded & AS_DOUBLE));
 }
 
 static bool is_plain_date(struct slice text)
@@ -375,6 +380,13 @@ bool type_guess_keep_grouped(struct type_guess *guess)
     return true;
 }
 
+/* Whether the numbers seem to be floats. Long fractions that are padded with zeros come from a DECIMAL
+ * instead, whose later values may need more digits than a DOUBLE has. */
+static bool looks_like_floats(const struct type_guess *guess)
+{
+    return guess->has_float || (guess->scale > SHORT_SCALE_MAX && !guess->has_fixed_scale);
+}
+
 static unsigned candidates(const struct type_guess *guess, enum column_role role, bool keep_markers)
 {
     unsigned left = ~guess->excluded;
@@ -383,7 +395,7 @@ static unsigned candidates(const struct type_guess *guess, enum column_role role
         left &= ~(unsigned)AS_TYPED;
     if (guess->digits + guess->scale > DECIMAL_PRECISION_MAX)
         left &= ~(unsigned)(AS_INTEGER | AS_DECIMAL);
-    if (!guess->has_float)
+    if (!looks_like_floats(guess))
         left &= ~(unsigned)AS_DOUBLE;
     if (role != ROLE_VALUE)
         left &= ~(unsigned)(AS_DOUBLE | AS_JSON);

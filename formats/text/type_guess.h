@@ -37,7 +37,8 @@ struct type_guess {
     bool has_value;              /* other than an empty field or a marker */
     bool has_marker;             /* such as NULL or n/a, which only a text type keeps */
     bool has_float;              /* a number with an exponent, an infinity or NaN */
-    bool may_merge;              /* different texts may be the same number or time */
+    bool has_fixed_scale; /* a long fraction that ends in 0, unlike that of a printed float */
+    bool may_merge;       /* different texts may be the same number or time */
     bool has_number_string;
     bool has_decimal_comma; /* a CSV field such as 2,50 or 1.200,5 */
     bool has_grouping_dot;  /* a CSV field such as 1.200, whose dot may separate thousands */

@@ -55,12 +55,26 @@ def test_table_from_a_first_file_fits_later_ones(tool):
     assert (
         "ALTER TABLE `d`.`first`\n"
         "    MODIFY COLUMN `amount` DECIMAL(21,2),\n"
-        "    MODIFY COLUMN `rate` DECIMAL(19,2),\n"
+        "    MODIFY COLUMN `rate` DECIMAL(19,2);\n"
     ) in tool.load("first", lines(rows[1]), "--evolve")
     tool.load("first", lines(rows[2]), "--evolve")
     expected = [[Decimal(str(value)) for value in row.values()] for row in rows]
     assert sorted(exact_rows(tool, "first")) == sorted(expected)
     assert "ALTER" not in tool.load("first", lines(rows[0], rows[1]), "--evolve")
+
+
+def test_printed_floats_are_doubles_and_lose_no_digit_later(tool):
+    output = tool.load("floats", "ratio,name\n12155.57142857143,a\n", "--create")
+    assert "`ratio` DOUBLE,\n    `name` STRING\n) DUPLICATE KEY()" in output
+    output = tool.load("floats", "ratio,name,new\n0.30000000000000004,b,0.1234567891\n", "--evolve")
+    assert "ADD COLUMN `new` DOUBLE" in output and "MODIFY" not in output
+    longer = "ratio,name\n0.12345678901234567891,c\n"
+    for flags in [], ["--evolve"]:
+        assert "--allow-rounding" in tool.load("floats", longer, *flags, status=1)
+    assert sorted(row[0] for row in exact_rows(tool, "floats")) == [
+        Decimal("0.30000000000000004"),
+        Decimal("12155.57142857143"),
+    ]
 
 
 @pytest.mark.parametrize(
