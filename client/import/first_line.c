@@ -3,6 +3,7 @@
  *
  * A field is a *value* if it is a number, a time, a code or an address, and otherwise a *word*.
  * For a header: a word above a column of values, or a word with traits that no field below it has.
+ * Codes such as c10 and c11 are names if others like them stand above columns of numbers or times.
  * For data: a value above similar ones, unless the row's numbers look like years or labels. */
 #include "client/import/first_line.h"
 
@@ -13,6 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/base/checksum.h"
+#include "common/types/ids.h"
 #include "formats/text/type_guess.h"
 
 enum { SAMPLE_ROWS = 1000, SAMPLE_CELLS = 64 * 1024, HEADER_ROWS_MAX = 10, WORD_BYTES = 24 };
@@ -36,6 +38,7 @@ enum trait {
 
 struct cell {
     uint64_t hash;
+    uint64_t stem; /* see hash_stem */
     int64_t integer;
     size_t len;
     unsigned traits; /* 0 for a missing value */
@@ -110,6 +113,21 @@ static unsigned value_traits(struct slice text, size_t digits, int64_t *integer)
     return traits | (dashes >= 2 && digits + dashes == text.len ? IS_DATE : 0);
 }
 
+/* For a text that could be a numbered name, returns a hash of what remains without its digits, so that c9
+ * and c10 have the same. Otherwise returns 0. */
+static uint64_t hash_stem(struct slice text, size_t digits)
+{
+    uint8_t stem[NAME_BYTES];
+    size_t len = 0;
+
+    if (digits == 0 || text.len > sizeof stem || !(isalpha(text.data[0]) || text.data[0] == '_'))
+        return 0;
+    for (size_t i = 0; i < text.len; i++)
+        if (!isdigit(text.data[i]))
+            stem[len++] = text.data[i];
+    return checksum64(stem, len);
+}
+
 void line_sample_add(struct line_sample *sample, struct slice text)
 {
     struct cell cell = {.hash = checksum64(text.data, text.len), .len = text.len};
@@ -121,6 +139,7 @@ void line_sample_add(struct line_sample *sample, struct slice text)
         letters += isalpha(text.data[i]) || (text.data[i] & 0xE0) == 0xC0 || text.data[i] > 0xE2;
     }
     if (digits + letters > 0 && !is_listed(MISSING, text)) {
+        cell.stem = hash_stem(text, digits);
         type_guess_add(&guess, VALUE_FIELD, text, NULL);
         if (letters == 0 || type_guess_is_typed(&guess))
             cell.traits = value_traits(text, digits, &cell.integer);
@@ -157,6 +176,7 @@ struct below {
     size_t similar; /* values of the same sort as the field */
     size_t years;
     size_t equal; /* to the field */
+    size_t same_stem;
     size_t shortest, longest;
     unsigned traits; /* of any of them */
 };
@@ -176,6 +196,7 @@ static struct below look_below(const struct line_sample *sample, size_t row, uin
         b.similar += ((cell->traits ^ top->traits) & (IS_VALUE | IS_CODE | IS_DATE)) == 0;
         b.years += (cell->traits & IS_YEAR) != 0;
         b.equal += cell->hash == top->hash;
+        b.same_stem += cell->stem == top->stem;
         b.shortest = MIN(b.shortest, cell->len);
         b.longest = MAX(b.longest, cell->len);
         b.traits |= cell->traits;
@@ -283,6 +304,52 @@ static bool values_are_labels(const struct line_sample *sample, const struct evi
              longest_series(sample, 1) < series));
 }
 
+/* Whether two different fields of the first row have this stem and are marked in `is_above_numbers`. */
+static bool is_stem_of_names(const struct line_sample *sample, const bool *is_above_numbers,
+                             uint64_t stem)
+{
+    const struct cell *found = NULL;
+
+    for (uint32_t i = 0; i < sample->columns; i++) {
+        const struct cell *cell = cell_at(sample, 0, i);
+
+        if (cell->stem != stem || !is_above_numbers[i])
+            continue;
+        if (found != NULL && found->hash != cell->hash)
+            return true;
+        found = cell;
+    }
+    return false;
+}
+
+/* Whether the first row has values, and all are numbered names, as in c0,c1,...,c299. Codes above codes are
+ * no evidence, because a row of data may be A10,A11 above B10,B11. */
+static bool values_are_numbered_names(const struct line_sample *sample)
+{
+    bool is_above_numbers[COLUMNS_MAX]; /* or above times; in either case above nothing else */
+    uint32_t names = 0;
+
+    TG_CHECK(sample->columns <= COLUMNS_MAX);
+    for (uint32_t i = 0; i < sample->columns; i++) {
+        const struct cell *cell = cell_at(sample, 0, i);
+        const struct below b = look_below(sample, 0, i);
+
+        if ((cell->traits & IS_VALUE) && (cell->stem == 0 || b.same_stem > 0))
+            return false;
+        is_above_numbers[i] = b.count > 0 && !(b.traits & (IS_WORD | IS_CODE));
+    }
+    for (uint32_t i = 0; i < sample->columns; i++) {
+        const struct cell *cell = cell_at(sample, 0, i);
+
+        if (!(cell->traits & IS_VALUE))
+            continue;
+        if (!is_stem_of_names(sample, is_above_numbers, cell->stem))
+            return false;
+        names++;
+    }
+    return names > 0;
+}
+
 /* Files that were joined repeat their header. */
 static bool first_row_recurs(const struct line_sample *sample)
 {
@@ -303,6 +370,8 @@ enum line_verdict first_line_judge(const struct line_sample *sample)
     const struct evidence e = weigh(sample, 0);
     const bool has_traits = e.name_points >= 2 && 4 * e.name_points >= e.words;
 
+    if (values_are_numbered_names(sample))
+        return LINE_NAMES;
     if (e.values > 0 && values_are_labels(sample, &e))
         return e.odd_years == e.values && (e.above_values > 0 || e.common_names > 0)
                    ? LINE_NAMES

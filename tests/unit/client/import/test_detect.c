@@ -33,6 +33,10 @@ static const char *const CASES[][2] = {
     {"id,2024-01-01,2024-01-02 / 1,5,6 / 2,7,8", NAMES},
     {"name,age / Ann,unknown / Bob,30 / Cy,40", NAMES},
     {"k,v / 1,abc / 2,5 / 3,6", NAMES},
+    {"id,c8,c9,c10,c11,c12 / 1,5,,s3,2.5, / 2,,7,s12,, / 3,6,8,s14,1,", NAMES},
+    {"Q01,Q02,Q03 / 1,5,A12 / 2,4,B34", NAMES},
+    {"x10,y10,x11,y11 / 1,2,3,4 / 5,6,7,8", NAMES},
+    {"t100_a,t250_a,t900_a / 2024-01-01,5,s12 / 2024-01-02,6,s13", NAMES},
 
     {"1,a", DATA},
     {"1,a / 2,b", DATA},
@@ -50,6 +54,10 @@ static const char *const CASES[][2] = {
     {"ann@example.com,Ann / bob@example.com,Bob", DATA},
     {"Ann,,1 / Bob,5,2", DATA},
     {"red,S / red,M / blue,S", DATA},
+    {"A10,A11,A12 / B10,B11,B12 / C10,C11,C12", DATA},
+    {"A10,A11,A12 / A13,A14,A15", DATA},
+    {"1,2,A10,A11 / 3,4,5,6", DATA},
+    {"A10,A11,A12 / 5,B11,B12", DATA},
 
     {"Ann,Oslo / Bob,Rome", ASK},
     {"apple,red / banana,yellow", ASK},
@@ -63,6 +71,11 @@ static const char *const CASES[][2] = {
     {"size,10,25 / S,1,2 / M,7,4", ASK},
     {"x,1 / 5,7 / 6,3", ASK},
     {"k,v / 1,2 / k,v / 3,4", ASK},
+    {"A8,A9,A10 / B10,B11,B12", ASK},
+    {"A10,A11,A12 / 5,6,A13", ASK},
+    {"T10,T10,T12 / 5,6,B13", ASK},
+    {"c1,c2,B12 / 5,6,C13", ASK},
+    {"c1,c2,c10,7 / 5,6,s13,8", ASK},
 
     {"Report / k,v / 1,2", TITLE},
     {"Report, final / a,b,c / 1,2,3", TITLE},
