@@ -45,6 +45,19 @@ class ClickHouse:
         )
         return dataset.rows / seconds
 
+    def create_from(self, path, key, is_unique, rows):
+        """Creates a table with the file's types and rows, and drops it. Returns the seconds."""
+        engine = "ReplacingMergeTree" if is_unique else "MergeTree"
+        formats = {".csv": "CSVWithNames", ".json": "JSONEachRow", ".parquet": "Parquet"}
+        self.sql("SYSTEM DROP SCHEMA CACHE")  # each round infers the types again, as ours does
+        statement = f"""CREATE TABLE created ENGINE {engine} ORDER BY {key}
+            SETTINGS {SETTINGS}, allow_nullable_key = 1
+            AS SELECT * FROM file('{path}', {formats[path.suffix]})"""
+        seconds = timed(self.sql, statement)
+        expect("rows in ClickHouse", int(self.sql("SELECT count() FROM created")), rows)
+        self.sql("DROP TABLE created SYNC")
+        return seconds
+
     def scan(self, dataset):
         """Formats all rows as CSV and discards them."""
         query = f"SELECT * FROM {dataset.name} INTO OUTFILE '/dev/null' APPEND FORMAT CSV"

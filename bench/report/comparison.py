@@ -65,6 +65,7 @@ def show_targets(rows):
 
 
 def show(rows):
-    parts = (show_comparisons, "theirs"), (show_targets, "target")
-    selected = ((table, [r for r in rows if r.get(field)]) for table, field in parts)
-    return "\n\n".join(table(some) for table, some in selected if some)
+    """A row with the field "summary" repeats others, so only the table of targets has it."""
+    compared = [r for r in rows if r["theirs"] and not r.get("summary")]
+    parts = (show_comparisons, compared), (show_targets, [r for r in rows if r.get("target")])
+    return "\n\n".join(table(some) for table, some in parts if some)

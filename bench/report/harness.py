@@ -75,6 +75,7 @@ class Run(contextlib.ExitStack):
 
     def __init__(self, options):
         super().__init__()
+        self.options = options
         self.scale, self.rounds, self.seconds = options.scale, options.rounds, options.seconds
         self.directory = Path(
             self.enter_context(tempfile.TemporaryDirectory("", "tidegate-bench."))
@@ -156,7 +157,7 @@ def describe_machine():
     return f"{cores} cores ({cpu[1] if cpu else os.uname().machine}), {memory:.0f} GiB{busy}"
 
 
-def parse_options(description, subjects):
+def parse_options(description, subjects, add_options):
     parser = argparse.ArgumentParser(
         description=description,
         epilog="subjects:\n" + "\n".join(f"  {n:14}{f.__doc__}" for n, f in subjects.items()),
@@ -169,18 +170,20 @@ def parse_options(description, subjects):
     add("--seconds", type=float, default=2, help="duration of a sample of rates (default: 2)")
     add("--trial", action="store_true", help="only print the results")
     add("--render", action="store_true", help="only rewrite the document from saved results")
+    add_options(parser)
     options = parser.parse_args()
     if unknown := set(options.subjects) - set(subjects):
         parser.error(f"unknown subject {unknown.pop()}; choose from {', '.join(subjects)}")
     return options
 
 
-def main(part, description, subjects, show, write):
+def main(part, description, subjects, show, write, add_options=lambda parser: None):
     """Runs the selected subjects, {name: function(run)}, and merges their results into RESULTS.
 
     show(data) formats one subject's data; write({name: result}) updates the document.
+    add_options(parser) adds options, which the subjects find in run.options.
     """
-    options = parse_options(description, subjects)
+    options = parse_options(description, subjects, add_options)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))

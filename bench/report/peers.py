@@ -13,11 +13,13 @@ from functools import partial
 import pyarrow as pa
 import pyarrow.compute
 
+import comparison
 import datasets
 import document
 import harness
+import shapes
 from clickhouse import ClickHouse
-from comparison import advantage, compare, row, show
+from comparison import advantage, compare, row
 from delta import Delta, read_csv
 from document import number
 from etcd import Etcd
@@ -26,10 +28,11 @@ from mariadb import MariaDB
 from postgres import INSTALLATIONS, Postgres
 from python_client import PythonClient
 from tidegate_cluster import Tidegate
+from versions import load_history
 
 BULK_ROWS, JSON_ROWS = 5_000_000, 2_000_000
 COLD_LOADS = 4  # of BULK_ROWS each
-HISTORY_KEYS, REVISIONS = 1_000_000, 20
+REVISIONS = 20
 ARCHIVED_LOADS = 20_000
 PYTHON_COMMITS = 300
 UPSERTS = 10_000  # of which a tenth have new keys
@@ -267,22 +270,6 @@ def decisions(run):
     return compare(run, work, "writes/s", lambda: 2 * ours.transactions(256)[1], peers)
 
 
-def load_history(run, ours, revisions, on_revision=lambda dataset: None):
-    """Loads all keys `revisions` times. Returns the dataset and the time of each version."""
-    keys, generator, times = run.scaled(HISTORY_KEYS), ClickHouse(run), []
-    dataset = replace(datasets.HISTORY, rows=keys, path=run.directory / "history.csv")
-    ours.create(dataset, model="UNIQUE")
-    for revision in range(revisions):
-        generator.sql(f"""SELECT number AS id, {revision} AS revision, {datasets.HISTORY_VALUES}
-            FROM numbers({keys}) ORDER BY id INTO OUTFILE '{dataset.path}' TRUNCATE
-            FORMAT CustomSeparated SETTINGS format_custom_field_delimiter = ','""")
-        ours.load(dataset)
-        times.append(ours.version_time(dataset))
-        on_revision(dataset)
-    ours.wait_for_compaction()
-    return dataset, times
-
-
 def arrow_table(ours, dataset, time_us):
     return pa.ipc.open_stream(ours.scan(dataset, f"format=arrow&as_of={time_us}")).read_all()
 
@@ -400,7 +387,13 @@ def cold(run):
     return compare(run, "cold SUM", "ms", partial(cold_ms, our_sum), peers, target=3)
 
 
+def show(data):
+    return shapes.show(data) if isinstance(data, dict) else comparison.show(data)
+
+
 def write(results):
+    if of_shapes := results.pop("shapes", None):
+        shapes.write(of_shapes)
     rows = [row for result in results.values() for row in result["data"]]
     versions = {n: v for result in results.values() for n, v in result["versions"].items()}
     listed = ", ".join(f"{name.rpartition(' ')[0]} {v}" for name, v in sorted(versions.items()))
@@ -408,7 +401,7 @@ def write(results):
         "peers",
         document.conditions(results),
         document.paragraph(f"Versions: {listed}."),
-        show(rows),
+        comparison.show(rows),
     )
     rows = [r for r in rows if r["theirs"]]
     bars = "\n".join(
@@ -449,5 +442,8 @@ if __name__ == "__main__":
         history,
         lake,
         cold,
+        shapes.shapes,
     )
-    harness.main("peers", __doc__, {s.__name__: s for s in subjects}, show, write)
+    harness.main(
+        "peers", __doc__, {s.__name__: s for s in subjects}, show, write, shapes.add_options
+    )

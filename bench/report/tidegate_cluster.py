@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A local Tidegate cluster with the default options, and the database "bench"."""
 
+import contextlib
 import http.client
 import json
 import os
@@ -45,10 +46,18 @@ def used_bytes(file):
 
 
 class Tidegate:
-    def __init__(self, run, participants=3):
-        self.run, self.directory = run, run.directory / "tidegate"
+    def __init__(self, run, participants=3, coordinators=3, programs=BIN, slot=0, flags=()):
+        """Clusters that run at the same time need different slots, which select their ports.
+
+        The flags are those of `tidegate cluster start`.
+        """
+        self.run, self.programs = run, programs
+        self.directory = run.directory / f"tidegate-{slot}"
+        self.port_offset = PORT_OFFSET + 100 * slot
+        self.replicas = min(3, participants)
         run.callback(self.remove)
-        self.control("start", "--port-offset", PORT_OFFSET, "--participants", participants)
+        nodes = "--participants", participants, "--coordinators", coordinators
+        self.control("start", "--port-offset", self.port_offset, *nodes, *flags)
         self.find_nodes()
         self.sql("CREATE DATABASE bench", db="")
 
@@ -59,7 +68,7 @@ class Tidegate:
         self.remove()
 
     def control(self, *command):
-        output(BIN / "tidegate", "cluster", *command, "--dir", self.directory)
+        output(self.programs / "tidegate", "cluster", *command, "--dir", self.directory)
 
     def find_nodes(self):
         manifest = json.loads((self.directory / "cluster.json").read_text())
@@ -94,7 +103,7 @@ class Tidegate:
         for path in self.data_files():
             with path.open("rb") as file:
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        self.control("start", "--port-offset", PORT_OFFSET)
+        self.control("start", "--port-offset", self.port_offset)
         self.find_nodes()
 
     def api(self, method, path, body=None):
@@ -121,12 +130,22 @@ class Tidegate:
         self.sql(f"DROP TABLE IF EXISTS {dataset.name} FORCE")
         self.sql("PURGE CATALOG RECYCLE BIN")
 
-    def create(self, dataset, replicas=3, buckets=BUCKETS, model="DUPLICATE", partitions=""):
+    def create(
+        self,
+        dataset,
+        replicas=None,
+        buckets=BUCKETS,
+        model="DUPLICATE",
+        partitions="",
+        **properties,
+    ):
+        properties["replication_num"] = replicas or self.replicas
+        listed = ", ".join(f'"{name}" = "{value}"' for name, value in properties.items())
         self.drop(dataset)
         self.sql(f"""CREATE TABLE {dataset.name} ({dataset.definitions()})
             {model} KEY({", ".join(dataset.key)}) {partitions}
             DISTRIBUTED BY HASH({dataset.distribution}) BUCKETS {buckets}
-            PROPERTIES ("replication_num" = "{replicas}")""")
+            PROPERTIES ({listed})""")
 
     def count(self, dataset):
         return self.value(f"SELECT count(*) FROM {dataset.name}")
@@ -145,6 +164,17 @@ class Tidegate:
         result = json.load(connection.getresponse())
         connection.close()
         expect(f"load ({result['Message']})", result["Status"], "Success")
+
+    def load_command(self, table, path, *flags):
+        """Returns the command `tidegate load` for the file."""
+        url = self.coordinators[0]["http"]
+        return [self.programs / "tidegate", "load", f"bench.{table}", path, "--url", url, *flags]
+
+    def curl_command(self, table, path):
+        """Returns the command with which curl loads a CSV file that has a header and quotes."""
+        headers = "format: csv_with_names", "column_separator: ,", 'enclose: "'
+        url = f"http://127.0.0.1:{port(self.participants[0])}/api/bench/{table}/_stream_load"
+        return ["curl", "-sS", "-u", "root:", *(f"-H{h}" for h in headers), "-T", path, url]
 
     def bulk_load(self, dataset, replicas):
         """Returns rows per second."""
@@ -173,6 +203,14 @@ class Tidegate:
 
     def scan(self, dataset, query):
         return request(self.participants[0], "GET", f"/api/bench/{dataset.name}/_scan?{query}")
+
+    def get_each(self, dataset, keys):
+        """Reads the latest row of each key over one connection. The key is the first column."""
+        with contextlib.closing(connect(self.participants[0])) as connection:
+            for key in keys:
+                path = f"/api/bench/{dataset.name}/_get?format=csv&key={key}"
+                connection.request("GET", path, headers=AUTHORIZATION)
+                expect("key of a get", connection.getresponse().read().decode().split(",")[0], key)
 
     def version_time(self, dataset):
         with self.scan(dataset, "limit=1") as response:
