@@ -9,15 +9,17 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
-from statistics import median
 
 import pyarrow as pa
 import pyarrow.compute
 
+import comparison
 import datasets
 import document
 import harness
+import shapes
 from clickhouse import ClickHouse
+from comparison import advantage, compare, row
 from delta import Delta, read_csv
 from document import number
 from etcd import Etcd
@@ -26,10 +28,11 @@ from mariadb import MariaDB
 from postgres import INSTALLATIONS, Postgres
 from python_client import PythonClient
 from tidegate_cluster import Tidegate
+from versions import load_history
 
 BULK_ROWS, JSON_ROWS = 5_000_000, 2_000_000
 COLD_LOADS = 4  # of BULK_ROWS each
-HISTORY_KEYS, REVISIONS = 1_000_000, 20
+REVISIONS = 20
 ARCHIVED_LOADS = 20_000
 PYTHON_COMMITS = 300
 UPSERTS = 10_000  # of which a tenth have new keys
@@ -39,22 +42,6 @@ SMALL_TARGETS = {
     ("DUPLICATE", 1): {1: 0.8, 32: 1.5},
     ("UNIQUE", 1): {1: 0.7, 32: 1.3},
 }
-
-
-def row(work, unit, ours, peer, theirs, target=None):
-    """One line of the table. Units that end in /s are rates; of the others, less is better.
-
-    The target is a bound on ours / theirs: the least of a rate, and the most of any other unit.
-    """
-    ours, theirs = ([document.rounded(value) for value in side] for side in (ours, theirs))
-    line = {"work": work, "unit": unit, "ours": ours, "peer": peer, "theirs": theirs}
-    return line | ({"target": target} if target else {})
-
-
-def compare(run, work, unit, ours, peers, target=None):
-    """Alternates `ours` with the functions of {peer name: function}."""
-    samples = run.alternate({None: ours, **peers})
-    return [row(work, unit, samples[None], name, samples[name], target) for name in peers]
 
 
 def repeated(seconds, action):
@@ -283,22 +270,6 @@ def decisions(run):
     return compare(run, work, "writes/s", lambda: 2 * ours.transactions(256)[1], peers)
 
 
-def load_history(run, ours, revisions, on_revision=lambda dataset: None):
-    """Loads all keys `revisions` times. Returns the dataset and the time of each version."""
-    keys, generator, times = run.scaled(HISTORY_KEYS), ClickHouse(run), []
-    dataset = replace(datasets.HISTORY, rows=keys, path=run.directory / "history.csv")
-    ours.create(dataset, model="UNIQUE")
-    for revision in range(revisions):
-        generator.sql(f"""SELECT number AS id, {revision} AS revision, {datasets.HISTORY_VALUES}
-            FROM numbers({keys}) ORDER BY id INTO OUTFILE '{dataset.path}' TRUNCATE
-            FORMAT CustomSeparated SETTINGS format_custom_field_delimiter = ','""")
-        ours.load(dataset)
-        times.append(ours.version_time(dataset))
-        on_revision(dataset)
-    ours.wait_for_compaction()
-    return dataset, times
-
-
 def arrow_table(ours, dataset, time_us):
     return pa.ipc.open_stream(ours.scan(dataset, f"format=arrow&as_of={time_us}")).read_all()
 
@@ -416,54 +387,13 @@ def cold(run):
     return compare(run, "cold SUM", "ms", partial(cold_ms, our_sum), peers, target=3)
 
 
-def advantage(row):
-    ratio = median(row["ours"]) / median(row["theirs"])
-    return ratio if row["unit"].endswith("/s") else 1 / ratio
-
-
-def show_comparisons(rows):
-    def cell(samples):
-        spread = (max(samples) - min(samples)) / 2 / median(samples)
-        return number(median(samples)) + (f" ±{spread:.0%}" if len(samples) > 1 else "")
-
-    def ratio(row):
-        text = f"{number(advantage(row))} ×"
-        return f"**{text}**" if advantage(row) < 1 else text
-
-    return document.table(
-        ["Work", "Peer", "Unit", "Ours", "Theirs", "Advantage"],
-        [
-            [r["work"], r["peer"], r["unit"], cell(r["ours"]), cell(r["theirs"]), ratio(r)]
-            for r in rows
-        ],
-        text_columns=3,
-    )
-
-
-def show_targets(rows):
-    def line(r):
-        figure, is_rate = median(r["ours"]) / median(r["theirs"] or [1]), r["unit"].endswith("/s")
-        met = figure >= r["target"] if is_rate else figure <= r["target"]
-        unit = "×" if r["theirs"] else r["unit"]
-        target = f"{'≥' if is_rate else '≤'} {r['target']:g}"
-        return [
-            r["work"],
-            r["peer"],
-            f"{number(figure)} {unit}",
-            target,
-            "yes" if met else "**no**",
-        ]
-
-    return document.table(["Work", "Against", "Ours", "Target", "Met"], map(line, rows), 2)
-
-
-def show(rows):
-    parts = (show_comparisons, "theirs"), (show_targets, "target")
-    selected = ((table, [r for r in rows if r.get(field)]) for table, field in parts)
-    return "\n\n".join(table(some) for table, some in selected if some)
+def show(data):
+    return shapes.show(data) if isinstance(data, dict) else comparison.show(data)
 
 
 def write(results):
+    if of_shapes := results.pop("shapes", None):
+        shapes.write(of_shapes)
     rows = [row for result in results.values() for row in result["data"]]
     versions = {n: v for result in results.values() for n, v in result["versions"].items()}
     listed = ", ".join(f"{name.rpartition(' ')[0]} {v}" for name, v in sorted(versions.items()))
@@ -471,7 +401,7 @@ def write(results):
         "peers",
         document.conditions(results),
         document.paragraph(f"Versions: {listed}."),
-        show(rows),
+        comparison.show(rows),
     )
     rows = [r for r in rows if r["theirs"]]
     bars = "\n".join(
@@ -512,5 +442,8 @@ if __name__ == "__main__":
         history,
         lake,
         cold,
+        shapes.shapes,
     )
-    harness.main("peers", __doc__, {s.__name__: s for s in subjects}, show, write)
+    harness.main(
+        "peers", __doc__, {s.__name__: s for s in subjects}, show, write, shapes.add_options
+    )
