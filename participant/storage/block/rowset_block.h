@@ -45,8 +45,9 @@ void block_encoder_close(struct block_encoder *encoder);
 
 /* Appends a block with rows [begin, begin+count) of `columns`, whose column ids are `ids`. The
  * bytes depend on the versions of the compression libraries, so two nodes may encode the same rows
- * differently. COMPRESSION_UNSET is the fastest, and readable at any feature level. Returns 0, TG_NOMEM, or TG_LIMIT if the row count, column count or size
- * is out of range; `out` is unchanged on failure. Relies on the padding described in vector.h. */
+ * differently. COMPRESSION_UNSET is the fastest, and readable at any feature level.
+ * Returns 0, TG_NOMEM, or TG_LIMIT if the row count, column count or size is out of range; `out` is
+ * unchanged on failure. Relies on the padding described in vector.h. */
 int block_encode(struct block_encoder *encoder, enum compression compression,
                  const struct vector *const *columns, const uint32_t *ids, uint32_t column_count,
                  uint32_t begin, uint32_t count, struct buf *out);
