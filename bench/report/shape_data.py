@@ -158,7 +158,6 @@ class Shape:
     is_unique: bool = False  # the first column is a UNIQUE key
     is_nested: bool = False
     is_timed: bool = True
-    flags: tuple = ()  # for `tidegate load`
 
     @property
     def name(self):
@@ -170,7 +169,7 @@ SHAPES = (
     Shape("sensor readings", sensors, 1_500_000, ("parquet",)),
     Shape("log messages", logs, 500_000, ("json", "parquet")),
     # Release 0.4.0 does not recognize this header, and TIDEGATE_BIN may select it.
-    Shape("300 sparse columns", wide, 100_000, ("csv",), flags=("--first-line", "names")),
+    Shape("300 sparse columns", wide, 100_000, ("csv",)),
     Shape("customers with UUID keys", customers, 1_000_000, ("csv",), is_unique=True),
     Shape("nested orders", nested, 500_000, ("parquet",), is_nested=True),
     Shape("embeddings", embeddings, 50_000, ("parquet",), is_nested=True),

@@ -64,7 +64,7 @@ class Source:
 
     def command(self, node, table, format_=None, *flags):
         path = self.files[format_ or self.shape.formats[0]]
-        return node.load_command(table.name, path, *self.shape.flags, *flags)
+        return node.load_command(table.name, path, *flags)
 
     def create(self, node, format_=None):
         """Runs `tidegate load --create`. Returns the table and the seconds."""

@@ -78,7 +78,12 @@
     X(MERGE_FILES, 2, 4)         /* small files are merged */                               \
     X(REMOVED_KEYS_MAX, 1, 16)   /* a step reads the key files again */                     \
     X(CHECKPOINT_FILES, 1, 3)    /* a step records its files */                             \
-    X(METADATA_FILES_KEPT, 2, 4) /* the oldest metadata file is deleted */
+    X(METADATA_FILES_KEPT, 2, 4) /* the oldest metadata file is deleted */                  \
+    /* Encodings */                                                                         \
+    X(ZSTD_BLOCK_BYTES_MIN, 1, 256) /* a block uses zstd instead of LZ4 */                  \
+    X(ZSTD_COLUMN_BYTES_MIN, 1, 64) /* so does a column of such a block */                  \
+    X(SPARSE_ROWS_MIN, 2, 8)        /* a column leaves out its NULLs */                     \
+    X(SCALED_ROWS_MIN, 1, 8)        /* floats are stored as integers */
 
 enum knob {
 #define X(name, lowest, highest) KNOB_##name,

@@ -15,8 +15,8 @@ struct csv_cursor {
     /* The current row. The caller may change its positions. */
     struct csv_row row;
     uint32_t *begins, *ends;
-    /* It has no escape character, and each of its opening quotes starts a field or doubles a quote. Such a
-     * row may also leave this unset. */
+    /* True only if the row has no escape character, and each of its opening quotes starts a field or
+     * doubles a quote. False says nothing. */
     bool is_regular;
 
     /* Private. */

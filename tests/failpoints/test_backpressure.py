@@ -64,8 +64,8 @@ def test_unflushed_bytes_delay_only_keyed_loads(cluster):
     c = cluster(1, 1, participant=["heartbeat_ms=50"], failpoints=True)
     node, leader = c.participants[0], c.leader()
     c.sql("CREATE DATABASE d")
-    c.create_table("t", "k INT, v STRING", "UNIQUE", buckets=1)
-    c.create_table("bulk", "k INT, v STRING", "DUPLICATE", buckets=1)
+    c.create_table("t", "k INT, v STRING", "UNIQUE", buckets=1, lz4=True)
+    c.create_table("bulk", "k INT, v STRING", "DUPLICATE", buckets=1, lz4=True)
     rows = b"".join(b"%d\t%s\n" % (k, base64.b64encode(os.urandom(6000))) for k in range(2000))
 
     with node.hold("compact.before_swap") as point:

@@ -74,6 +74,20 @@ def in_lake(c, value=SECRET):
     return [name for name, data in objects(c).items() if has_value(name, data)]
 
 
+def zstd_frame(data):
+    """Decompresses the frame with which `data` begins; see section 3.1.1 of RFC 8878."""
+    with contextlib.suppress(OSError, IndexError):  # other bytes may look like its magic number
+        flags, is_one_segment = data[4], data[4] >> 5 & 1
+        size_bytes = (is_one_segment, 2, 4, 8)[flags >> 6]
+        end, is_last = 6 - is_one_segment + (0, 1, 2, 4)[flags & 3] + size_bytes, False
+        while not is_last and end < len(data):
+            header = int.from_bytes(data[end : end + 3], "little")
+            is_last, is_repeated_byte = header & 1, header >> 1 & 3 == 1
+            end += 3 + (1 if is_repeated_byte else header >> 3)
+        return pa.input_stream(pa.py_buffer(data[: end + (flags & 4)]), "zstd").read()
+    return b""
+
+
 def in_replicas(c, value=SECRET):
     """The LMDB files whose live records or packs have the value."""
 
@@ -81,10 +95,10 @@ def in_replicas(c, value=SECRET):
         dump = subprocess.run(["mdb_dump", "-a", path.parent], capture_output=True, check=True)
         for line in re.findall(r"^ (\w+)$", dump.stdout.decode(), re.M):
             record = bytes.fromhex(line)
-            if (frame := record.find(b"\x28\xb5\x2f\xfd")) >= 0:
-                with contextlib.suppress(OSError):
-                    record += pa.input_stream(pa.py_buffer(record[frame:]), "zstd").read()
-            if value.encode() in record:
+            texts = [record]
+            for frame in re.finditer(b"\x28\xb5\x2f\xfd", record):
+                texts.append(zstd_frame(record[frame.start() :]))
+            if any(value.encode() in text for text in texts):
                 return True
         return False
 
@@ -448,3 +462,12 @@ def test_files_of_another_program_are_reported(cluster):
     c.sql("RESUME EXPORT d.e")
     wait_cause(c)
     assert not has_problem(c, "export_failing")
+
+
+@pytest.mark.long
+def test_row_of_a_block_with_zstd_frames(cluster):
+    c = start(cluster, rows=30_000)
+    assert in_replicas(c)
+    c.sql(f"DELETE FROM d.t WHERE k = '{SECRET}'")
+    tide.wait_until("the replicas are erased", lambda: not in_replicas(c))
+    assert in_replicas(c, KEPT)

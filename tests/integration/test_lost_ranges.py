@@ -14,7 +14,7 @@ LOADS, ROWS = 8, 25
 
 
 def value(k):
-    """Does not compress, so it can be found in the files."""
+    """LZ4 does not shorten it, so it can be found in the files."""
     return bytes(random.Random(k).choices(range(0x30, 0x5B), k=40)).decode()
 
 
@@ -50,7 +50,7 @@ def start(cluster, key_model, participants=1):
         participant=["compaction_block_rows=16", "heartbeat_ms=100"],
     )
     c.sql("CREATE DATABASE d")
-    c.create_table("t", "k INT, v STRING", key_model)
+    c.create_table("t", "k INT, v STRING", key_model, lz4=True)
     return c
 
 

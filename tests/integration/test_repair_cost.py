@@ -103,7 +103,7 @@ def test_snapshot_stores_retained_rowsets_together(cluster):
     c = cluster(1, 3)
     c.sql("CREATE DATABASE d")
     source, _, away = c.participants
-    c.create_table("t", "k INT, v STRING", key="UNIQUE", replicas=3)
+    c.create_table("t", "k INT, v STRING", key="UNIQUE", replicas=3, lz4=True)
     rng = random.Random(1)
     away.kill()
     for _ in range(3):

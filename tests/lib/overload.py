@@ -25,7 +25,7 @@ def prepare(c):
     c.wait_ready()
     c.wait_healthy()
     c.sql("CREATE DATABASE IF NOT EXISTS d")
-    c.create_table("flood", "k INT, v STRING")
+    c.create_table("flood", "k INT, v STRING", lz4=True)
     return pages
 
 

@@ -35,9 +35,9 @@ struct dictionary_entry {
 };
 
 struct block_encoder {
-    bool has_level5; /* the current block may have sparse columns and scaled floats */
-    bool has_zstd;   /* and zstd frames */
-    uint32_t rows;   /* capacity of the arrays */
+    bool allows_sparse_and_scaled; /* in the current block */
+    bool allows_zstd;              /* likewise */
+    uint32_t rows;                 /* capacity of the arrays */
     void *memory;
     uint8_t *filled;      /* values with NULLs replaced or left out; 16 bytes per row */
     int64_t *wide;        /* 128-bit values that fit 64 bits, coarser times or scaled floats */

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/knob.h"
 #include "participant/storage/block/block_bitpack.h"
 #include "participant/storage/block/block_encode.h"
 #include "participant/storage/block/block_frames.h"
@@ -240,7 +241,7 @@ static int append_dictionary(struct block_encoder *encoder, const struct block_n
     const size_t start = out->len;
     for (uint32_t i = 0; i < encoder->entry_count; i++)
         buf_append(out, encoder->entries[i].bytes, encoder->entries[i].len);
-    if (encoder->has_zstd && out->len - start >= ZSTD_COLUMN_BYTES_MIN &&
+    if (encoder->allows_zstd && out->len - start >= KNOB(ZSTD_COLUMN_BYTES_MIN) &&
         compress_tail(out, start, encoded) != 0)
         return TG_NOMEM;
     buf_append_u8(out, choice.encoding == BLOCK_RLE ? CODES_RUNS : CODES_PACKED);
@@ -279,7 +280,7 @@ static uint64_t dictionary_cost(const struct block_encoder *encoder,
 static int append_bytes(struct block_encoder *encoder, struct slice bytes, struct buf *out,
                         struct block_encoded *encoded)
 {
-    if (encoder->has_zstd && bytes.len >= ZSTD_COLUMN_BYTES_MIN) {
+    if (encoder->allows_zstd && bytes.len >= KNOB(ZSTD_COLUMN_BYTES_MIN)) {
         const int err = try_zstd(bytes, out, encoded);
         if (err != 0 || (encoded->flags & BLOCK_ZSTD) != 0)
             return err;

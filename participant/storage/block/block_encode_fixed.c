@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/knob.h"
 #include "participant/storage/block/block_bitpack.h"
 #include "participant/storage/block/block_encode.h"
 #include "participant/storage/block/block_frames.h"
@@ -301,8 +302,8 @@ static int try_scaled(struct block_encoder *encoder, const uint8_t *values, unsi
 
 /* Appends plain values as zstd frames and sets BLOCK_ZSTD, if that saves an eighth of `cost` bits. Hashes
  * and floats with all their digits rarely compress, so a sample is tried first. */
-static int try_zstd(struct slice values, uint64_t cost, struct buf *out,
-                    struct block_encoded *encoded)
+static int try_zstd_after_sample(struct slice values, uint64_t cost, struct buf *out,
+                                 struct block_encoded *encoded)
 {
     const size_t limit = cost / 8 - cost / 64, start = out->len;
     int err = 0;
@@ -362,7 +363,8 @@ int block_encode_fixed(struct block_encoder *encoder, const struct vector *vecto
         buf_append_u8(out, (uint8_t)unit);
     }
     const bool is_float = block_scale_applies(vector->type);
-    if (encoder->has_level5 && is_float && count >= SCALED_ROWS_MIN && choice.cost > 0) {
+    if (encoder->allows_sparse_and_scaled && is_float && count >= KNOB(SCALED_ROWS_MIN) &&
+        choice.cost > 0) {
         const int err = try_scaled(encoder, values, width, count, choice.cost, out, encoded);
         if (err != 0 || (encoded->flags & BLOCK_SCALED) != 0)
             return err;
@@ -373,8 +375,8 @@ int block_encode_fixed(struct block_encoder *encoder, const struct vector *vecto
     /* Packing the bits of floats saves little more than their sign and exponent. */
     const bool packs_badly =
         choice.encoding == BLOCK_PLAIN || (is_float && choice.cost / 8 > plain.len / 2);
-    if (encoder->has_zstd && packs_badly && plain.len >= ZSTD_COLUMN_BYTES_MIN) {
-        const int err = try_zstd(plain, choice.cost, out, encoded);
+    if (encoder->allows_zstd && packs_badly && plain.len >= KNOB(ZSTD_COLUMN_BYTES_MIN)) {
+        const int err = try_zstd_after_sample(plain, choice.cost, out, encoded);
         if (err != 0 || (encoded->flags & BLOCK_ZSTD) != 0)
             return err;
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The frame of a block: header, directory, null bitmaps and checksum around the encoded columns.
+/* The layout of a block: header, directory, null bitmaps and checksum around the encoded columns.
  *
  *   0        24                    24 + 24 n                                      length - 8 length
  *   ┌────────┬────────┬───┬────────┬──────────────┬──────────────┬───┬────────────┬───────────┐
@@ -22,6 +22,7 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/endian.h"
+#include "common/base/knob.h"
 #include "participant/storage/block/block_bitpack.h"
 #include "participant/storage/block/block_encode.h"
 #include "participant/storage/block/block_format.h"
@@ -139,7 +140,7 @@ static bool is_sparse(const uint8_t *nulls, uint32_t count)
 
     for (uint32_t i = 0; i < count; i++)
         null_count += nulls[i] != 0;
-    return count >= SPARSE_ROWS_MIN && null_count >= count / SPARSE_NULL_SHARE;
+    return count >= KNOB(SPARSE_ROWS_MIN) && null_count >= count / SPARSE_NULL_SHARE;
 }
 
 /* Copies the values that are not null, and returns their count. Inlined for each width. */
@@ -209,7 +210,7 @@ static int encode_column(struct block_encoder *encoder, const struct vector *vec
         encoded->flags |= BLOCK_NULL_RUNS;
     else if (has_nulls)
         append_bitmap(nulls, count, out);
-    if (!has_nulls || !encoder->has_level5 || !is_sparse(nulls, count))
+    if (!has_nulls || !encoder->allows_sparse_and_scaled || !is_sparse(nulls, count))
         return encode_values(encoder, vector, begin, count, has_nulls, out, encoded);
 
     const struct vector present = without_nulls(encoder, vector, begin, count);
@@ -298,10 +299,10 @@ int block_encode(struct block_encoder *encoder, enum compression compression,
         return out->err;
     if (reserve_rows(encoder, count) != 0)
         return TG_NOMEM;
-    encoder->has_level5 = compression != COMPRESSION_UNSET;
-    encoder->has_zstd =
+    encoder->allows_sparse_and_scaled = compression != COMPRESSION_UNSET;
+    encoder->allows_zstd =
         compression == COMPRESSION_ZSTD &&
-        block_decoded_bytes(columns, column_count, begin, count) >= ZSTD_BLOCK_BYTES_MIN;
+        block_decoded_bytes(columns, column_count, begin, count) >= KNOB(ZSTD_BLOCK_BYTES_MIN);
     size_t start = out->len;
     int err = append_block(encoder, columns, ids, column_count, begin, count, out);
     if (err != 0) {
