@@ -55,6 +55,7 @@ struct arrow_rows {
 
     struct buf nested;   /* the nested value that is being copied */
     size_t nested_bytes; /* of those that the batch has */
+    bool prints_nested;  /* the next batch takes all nested values as text */
     struct buf text;
     struct buf literals; /* struct field_literal */
     struct buf changes;  /* struct field_change */
@@ -426,7 +427,7 @@ static uint32_t copy_columns(struct arrow_rows *a, uint32_t count)
 
         if (s->tree != NULL) {
             vector_clear(&s->copied);
-            a->values[i] = &s->copied;
+            a->values[i] = a->prints_nested ? NULL : &s->copied;
             continue;
         }
         a->values[i] = s->may_copy && arrow_field_copy(s->column, a->row, count, &a->options->zone,
@@ -524,6 +525,9 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
     if (buf_reserve(&a->text, TEXT_SLACK) != 0 || a->literals.err != 0 || a->changes.err != 0)
         return TG_NOMEM;
     memset(a->text.data + a->text.len, 0, TEXT_SLACK);
+    /* Columns that need their text in alternate rows would otherwise end each batch after one row. */
+    a->prints_nested =
+        err == ROW_DEFERRED && batch->rows < count / 8 && a->nested_bytes < BATCH_BYTES / 8;
     if (err == ROW_DEFERRED) /* such rows may be frequent, and must not keep the batches small */
         err = 0;
     else

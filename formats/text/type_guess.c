@@ -163,6 +163,7 @@ static unsigned add_number(struct type_guess *guess, struct slice text)
     guess->digits = MAX(guess->digits, (size_t)MAX(n.point, 0));
     guess->scale = MAX(guess->scale, (size_t)MAX(n.scale, 0));
     guess->has_float |= n.has_exponent;
+    guess->has_float_precision |= n.count >= DBL_DIG;
     guess->has_fixed_scale |=
         !n.has_exponent && n.scale > SHORT_SCALE_MAX && text.data[text.len - 1] == '0';
     guess->may_merge |= n.count == 0 && text.data[0] == '-';
@@ -317,7 +318,7 @@ static bool is_like_earlier_numbers(const struct type_guess *guess, struct slice
 
     if (is_below_one && (whole > 1 || may_be_negative_zero))
         return false;
-    const bool is_short = whole + fraction <= DBL_DIG && fraction <= SHORT_SCALE_MAX;
+    const bool is_short = whole + fraction < DBL_DIG && fraction <= SHORT_SCALE_MAX;
 
     return whole - is_below_one <= guess->digits && fraction <= guess->scale &&
            (is_short || (guess->excluded & AS_DOUBLE));
@@ -380,11 +381,12 @@ bool type_guess_keep_grouped(struct type_guess *guess)
     return true;
 }
 
-/* Whether the numbers seem to be floats. Long fractions that are padded with zeros come from a DECIMAL
- * instead, whose later values may need more digits than a DOUBLE has. */
+/* Whether the numbers seem to be floats. Long fractions that are padded with zeros, or that never use the
+ * precision of a DOUBLE, come from a DECIMAL instead, whose later values may need more digits than it has. */
 static bool looks_like_floats(const struct type_guess *guess)
 {
-    return guess->has_float || (guess->scale > SHORT_SCALE_MAX && !guess->has_fixed_scale);
+    return guess->has_float || (guess->scale > SHORT_SCALE_MAX && guess->has_float_precision &&
+                                !guess->has_fixed_scale);
 }
 
 static unsigned candidates(const struct type_guess *guess, enum column_role role, bool keep_markers)

@@ -37,6 +37,7 @@ struct type_guess {
     bool has_value;              /* other than an empty field or a marker */
     bool has_marker;             /* such as NULL or n/a, which only a text type keeps */
     bool has_float;              /* a number with an exponent, an infinity or NaN */
+    bool has_float_precision;    /* a number with 15 or more significant digits */
     bool has_fixed_scale; /* a long fraction that ends in 0, unlike that of a printed float */
     bool may_merge;       /* different texts may be the same number or time */
     bool has_number_string;

@@ -66,7 +66,8 @@ def test_table_from_a_first_file_fits_later_ones(tool):
 def test_printed_floats_are_doubles_and_lose_no_digit_later(tool):
     output = tool.load("floats", "ratio,name\n12155.57142857143,a\n", "--create")
     assert "`ratio` DOUBLE,\n    `name` STRING\n) DUPLICATE KEY()" in output
-    output = tool.load("floats", "ratio,name,new\n0.30000000000000004,b,0.1234567891\n", "--evolve")
+    wider = "ratio,name,new\n0.30000000000000004,b,0.3333333333333333\n"
+    output = tool.load("floats", wider, "--evolve")
     assert "ADD COLUMN `new` DOUBLE" in output and "MODIFY" not in output
     longer = "ratio,name\n0.12345678901234567891,c\n"
     for flags in [], ["--evolve"]:

@@ -23,7 +23,8 @@ def test_new_encodings_wait_for_the_level(release, cluster):
 
     c.coordinators[0].set_option("hold_feature_level", "true")
     switch(c, tide.BIN)
-    assert "feature level" in create(c, "fast", "lz4", fails=True)
+    create(c, "early", "lz4")
+    assert "compression" not in str(c.sql("SHOW CREATE TABLE d.early"))
     create(c, "z", "zstd")
     rows += load_digests(c, "t", 1, 4)
     assert compacted_bytes(c, "t") > 2 * TEXT_BYTES
@@ -36,6 +37,7 @@ def test_new_encodings_wait_for_the_level(release, cluster):
     switch(c, tide.BIN)
     tide.wait_until("the level rises", lambda: c.leader().metric("tidegate_feature_level") == LEVEL)
     create(c, "fast", "lz4")
+    assert "compression" in str(c.sql("SHOW CREATE TABLE d.fast"))
     assert c.scan("t") == sorted(rows)
     rows += load_digests(c, "t", 3, 4)
     assert c.scan("t") == sorted(rows)

@@ -11,6 +11,7 @@
 #include "coordinator/serve/ops/table_text.h"
 #include "sql/parser/ddl_alter.h"
 #include "sql/parser/ddl_index.h"
+#include "sql/parser/ddl_tuning.h"
 
 static uint32_t find_candidates(const struct op_call *call, uint32_t replication, bool write_all,
                                 node_id out[NODES_MAX])
@@ -195,7 +196,14 @@ static int alter_columns(struct op_call *call, struct tg_errmsg *msg)
 static int create_table(struct op_call *call, struct tg_errmsg *msg)
 {
     struct command command = {.type = COMMAND_CREATE_TABLE};
+    struct schema *schema = &call->stmt.schema;
 
+    /* Statements that 0.4.0 accepted must not fail during the upgrade. */
+    if (schema->compression != COMPRESSION_UNSET &&
+        !state_has(op_state(call), FEATURE_COMPRESSION)) {
+        schema->compression = COMPRESSION_UNSET;
+        ddl_no_effect(&call->stmt, "compression");
+    }
     build_create_table(call, &command);
     const int err = propose(call, &command, msg);
     partition_map_close(&command.create_table.window);

@@ -248,6 +248,17 @@ static size_t decoded_bytes(const struct rows *rows, uint32_t column_count)
     return bytes;
 }
 
+uint64_t run_block_bytes(uint64_t planned, uint32_t written)
+{
+    enum { BLOCKS_PER_DOUBLING = PART_BLOCKS / 4, GROWN_BYTES_MAX = BLOCK_BYTES_MAX / 4 };
+    uint64_t bytes = planned;
+
+    for (uint32_t blocks = PART_BLOCKS; blocks <= written && 2 * bytes <= GROWN_BYTES_MAX;
+         blocks += BLOCKS_PER_DOUBLING)
+        bytes *= 2;
+    return bytes;
+}
+
 static int append_selected(struct builder *b, struct part_writer *w)
 {
     /* Copy about a quarter of the byte limit at a time. */
@@ -272,8 +283,9 @@ static int append_selected(struct builder *b, struct part_writer *w)
             err = adjacent ? vector_append_range(&w->block.vectors[i], from, w->selected[at], count)
                            : vector_gather(&w->block.vectors[i], from, w->selected + at, count);
         }
+        const uint64_t block_bytes = run_block_bytes(b->block_bytes, w->writer.meta.block_count);
         if (err == 0 &&
-            (count == space || decoded_bytes(&w->block, w->column_count) >= b->block_bytes))
+            (count == space || decoded_bytes(&w->block, w->column_count) >= block_bytes))
             err = write_block(b, w);
     }
     w->selected_count = 0;

@@ -50,4 +50,9 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
 int run_count_survivors(const struct run_build *build, version_t version, uint64_t max,
                         uint64_t *count, struct tg_errmsg *msg);
 
+/* Returns the decoded bytes at which a part's next block ends, after `written` blocks. `planned` comes from
+ * the stored size of the input, so blocks must grow if the rows are compressed far better than was assumed.
+ * Otherwise the part's block index would exceed its limit. */
+uint64_t run_block_bytes(uint64_t planned, uint32_t written);
+
 #endif

@@ -3,6 +3,7 @@
 #include "common/base/knob.h"
 #include "participant/storage/compact/compaction.h"
 #include "participant/storage/compact/compactor_internal.h"
+#include "participant/storage/compact/run_builder.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/storage/compact/replica_world.h"
@@ -325,6 +326,19 @@ static void test_rows_of_savepoints_end_the_lag(void **state)
     close_world(state);
 }
 
+/* A block index of 6 MiB describes about 41,000 blocks. */
+static void test_blocks_grow_if_rows_are_far_larger_than_planned(void **state)
+{
+    const uint64_t planned = 1024 * 1024;
+    uint64_t total = 0;
+
+    assert_int_equal(run_block_bytes(planned, 16000), planned);
+    for (uint32_t written = 0; written < 41000; written++)
+        total += run_block_bytes(planned, written);
+    assert_true(total > UINT64_C(500) << 30);
+    assert_true(run_block_bytes(planned, ROWSET_BLOCKS_MAX) < BLOCK_BYTES_MAX);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -337,6 +351,7 @@ int main(void)
         cmocka_unit_test(test_loads_add_no_more_than_a_late_clean_frees),
         cmocka_unit_test(test_retained_rows_cause_no_lag),
         cmocka_unit_test(test_rows_of_savepoints_end_the_lag),
+        cmocka_unit_test(test_blocks_grow_if_rows_are_far_larger_than_planned),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
