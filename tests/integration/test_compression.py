@@ -68,3 +68,13 @@ def test_property_chooses_the_codec(cluster):
     tide.run("tidegate", "backup", "restore", "--url", c.address(), "-D", "e", folder)
     assert definition(c, "fast", "e") == definition(c, "fast")
     assert c.scan("fast", db="e") == sorted(rows)
+
+
+def test_replaced_rows_of_a_run_use_lz4(cluster):
+    c = cluster(1, 1, participant=["heartbeat_ms=50"])
+    c.sql("CREATE DATABASE d")
+    create(c, "t")
+    load_digests(c, "t")
+    rows = load_digests(c, "t")
+    assert 1.5 < compacted_bytes(c, "t") / TEXT_BYTES < 1.8
+    assert c.scan("t") == sorted(rows)

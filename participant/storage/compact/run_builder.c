@@ -175,6 +175,8 @@ static int builder_init(struct builder *b, struct manifest_edit *edit)
         rows_init(b, &w->block);
         w->writer.meta.tablet = b->build->tablet;
         w->writer.meta.schema_id = b->schema.id;
+        /* A read of an old version decodes all the images of a key to return one. */
+        w->writer.avoids_zstd = i == TO_HISTORY;
     }
     b->encoder = block_encoder_open();
     rows_init(b, &b->batch);

@@ -137,10 +137,13 @@ int rowset_writer_block(struct rowset_writer *w, struct block_encoder *encoder,
                         const struct vector *const *columns, const uint32_t *ids,
                         uint32_t column_count, uint32_t begin, uint32_t rows, struct buf *out)
 {
+    const enum compression compression = w->avoids_zstd && w->meta.compression == COMPRESSION_ZSTD
+                                             ? COMPRESSION_LZ4
+                                             : w->meta.compression;
     size_t before = out->len;
     int err = is_full(&w->meta) ? TG_LIMIT
-                                : block_encode(encoder, w->meta.compression, columns, ids,
-                                               column_count, begin, rows, out);
+                                : block_encode(encoder, compression, columns, ids, column_count,
+                                               begin, rows, out);
 
     if (err != 0)
         return err;

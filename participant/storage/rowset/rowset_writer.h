@@ -22,6 +22,7 @@ struct rowset_writer {
     uint32_t segments;
     uint32_t overlaps; /* segments that begin below the end of their predecessor */
     bool finished;
+    bool avoids_zstd;     /* set by the caller if the blocks must be fast to decode */
     struct buf first_key; /* scratch */
     struct buf last_key;  /* of the last block */
 };
