@@ -96,7 +96,7 @@ def in_replicas(c, value=SECRET):
         for line in re.findall(r"^ (\w+)$", dump.stdout.decode(), re.M):
             record = bytes.fromhex(line)
             texts = [record]
-            for frame in re.finditer(b"\x28\xb5\x2f\xfd", record):
+            for frame in re.finditer(rb"\x28\xb5\x2f\xfd", record):
                 texts.append(zstd_frame(record[frame.start() :]))
             if any(value.encode() in text for text in texts):
                 return True

@@ -332,6 +332,7 @@ static void test_blocks_grow_if_rows_are_far_larger_than_planned(void **state)
     const uint64_t planned = 1024 * 1024;
     uint64_t total = 0;
 
+    (void)state;
     assert_int_equal(run_block_bytes(planned, 16000), planned);
     for (uint32_t written = 0; written < 41000; written++)
         total += run_block_bytes(planned, written);
