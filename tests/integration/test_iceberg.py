@@ -20,6 +20,8 @@ from tide import wait_until
 
 pytestmark = pytest.mark.parquet
 BOUNDS = "lower_bounds", "upper_bounds"
+# Lets corrupt() find a row in the files.
+WITH_LZ4 = 'HASH(k) BUCKETS 2 PROPERTIES ("compression" = "lz4")'
 
 
 @pytest.fixture(scope="module")
@@ -301,7 +303,8 @@ def test_checkpoint_that_does_not_apply_is_ignored(shared, case):
 def test_resuming_discards_the_checkpoint_of_an_unreadable_version(cluster, tmp_path):
     c = start(cluster, tmp_path)
     partitions = f"PARTITION BY RANGE(k) ({RANGES[0]}, PARTITION p1 VALUES LESS THAN ('99999'))"
-    export = Export(c, "t", f"(k INT, v STRING) UNIQUE KEY(k) {partitions}", file_rows=8)
+    definition = f"(k INT, v STRING) UNIQUE KEY(k) {partitions}"
+    export = Export(c, "t", definition, distribution=WITH_LZ4, file_rows=8)
     load(c, range(100))
     load(c, range(10000, 22000))
     complete(c, "_compact")
@@ -475,7 +478,9 @@ def test_lost_changes_are_skipped_only_by_choice(cluster, tmp_path):
     c.sql("CREATE DATABASE d")
     partitions = f"PARTITION BY RANGE(k) ({RANGES[0]}, PARTITION p1 VALUES LESS THAN ('99999'))"
     definition = f"(k INT, v STRING) DUPLICATE KEY(k) {partitions}"
-    export = Export(c, "t", definition, keep_dropped_partitions="true", file_rows=99999)
+    export = Export(
+        c, "t", definition, distribution=WITH_LZ4, keep_dropped_partitions="true", file_rows=99999
+    )
     load(c, [100])
     export.start().wait()
     export.sql("PAUSE EXPORT @")
