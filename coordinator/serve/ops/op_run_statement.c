@@ -338,7 +338,7 @@ static const struct statement_handler {
     [STATEMENT_CREATE_DATABASE] = {.command = COMMAND_CREATE_DB, .build = build_name},
     [STATEMENT_DROP_DATABASE] = {.command = COMMAND_DROP_DB, .build = build_drop},
     [STATEMENT_RENAME_DATABASE] = {.command = COMMAND_RENAME_DB, .build = build_alter_schema},
-    [STATEMENT_CREATE_TABLE] = {.command = COMMAND_CREATE_TABLE, .build = build_create_table},
+    [STATEMENT_CREATE_TABLE] = {.command = COMMAND_CREATE_TABLE},
     [STATEMENT_CREATE_TABLE_LIKE] = {.after_barrier = create_like},
     [STATEMENT_CHANGE_TABLES] = {.after_barrier = change_tables},
     [STATEMENT_ALTER_TABLE] = {.command = COMMAND_ALTER_TABLE, .build = build_alter_table},
@@ -461,12 +461,12 @@ static int execute(struct op_call *call, struct tg_errmsg *msg)
         op_after_barrier(call, handler->after_barrier);
     } else if (handler->list != NULL) {
         op_list(call, handler->list);
+    } else if (handler->command == COMMAND_CREATE_TABLE) {
+        err = create_table(call, msg);
     } else {
         struct command command = {.type = handler->command};
         handler->build(call, &command);
         err = propose(call, &command, msg);
-        if (command.type == COMMAND_CREATE_TABLE)
-            partition_map_close(&command.create_table.window);
     }
     return err;
 }
