@@ -78,8 +78,8 @@ foreach(label unit sim sweep fuzz)
 endforeach()
 
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/unit/test_*.c")
-# TSan does not support the C11 threads of librdkafka.
-if(SANITIZE MATCHES "thread")
+# TSan does not support the C11 threads of a system's librdkafka. The pinned one has pthreads.
+if(SANITIZE MATCHES "thread" AND NOT EXISTS "${TIDEGATE_DEPS}/lib/librdkafka.a")
   list(FILTER sources EXCLUDE REGEX "/unit/participant/task/kafka/")
 endif()
 foreach(source IN LISTS sources)

@@ -66,9 +66,9 @@ def mariadb(tmp_path_factory):
 
 @pytest.fixture(scope="session")
 def runs_kafka_client():
-    """For tests that start a Routine Load, which crashes a participant under TSan."""
-    if tide.has_tsan():
-        pytest.skip("TSan does not support the C11 threads of librdkafka")
+    """For tests that start a Routine Load."""
+    if tide.kafka_client_crashes():
+        pytest.skip("TSan does not support the C11 threads of the system's librdkafka")
 
 
 @pytest.fixture

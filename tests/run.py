@@ -415,9 +415,9 @@ def fuzz(report):
         list(pool.map(run_target, sources))
 
 
-def sanitize(report, name, selection, labels=("-LE", "slow"), with_chaos=True):
+def sanitize(report, name, selection, labels=("-LE", "slow"), with_chaos=True, env=None):
     directory = f"build-{name}"
-    env = {"TIDEGATE_TEST_SHORT": "1"}
+    env = {"TIDEGATE_TEST_SHORT": "1", **(env or {})}
     marks = f"{selection} and not unsanitized"
     ctest_and_pytest(report, f"{name}-", directory, labels, marks, env)
     if with_chaos:
@@ -441,7 +441,9 @@ def asan_full(report):
 
 def tsan(report):
     """the same under TSan (only on request)"""
-    sanitize(report, "tsan", "not (failpoints or chaos)")
+    time_factor = os.environ.get("TIDEGATE_TEST_TIME_FACTOR") or "3"  # TSan is slower than ASan
+    env = {"TIDEGATE_TEST_TIME_FACTOR": time_factor}
+    sanitize(report, "tsan", "not (failpoints or chaos)", env=env)
 
 
 def coverage(report):

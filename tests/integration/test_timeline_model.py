@@ -752,10 +752,10 @@ class History(Model):
 
 @pytest.fixture
 def broker():
-    """None under TSan, which does not support the threads of librdkafka."""
+    """None in a build that cannot run a Routine Load."""
     with contextlib.closing(kafka_mock.Broker()) as mock:
         mock.create_topic("t")
-        yield None if tide.has_tsan() else mock
+        yield None if tide.kafka_client_crashes() else mock
 
 
 @pytest.mark.long

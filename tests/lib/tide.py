@@ -142,6 +142,12 @@ def has_tsan():
         return b"__tsan_init" in program.read()
 
 
+def kafka_client_crashes():
+    """TSan does not support the C11 threads of a system's librdkafka. The pinned one has pthreads."""
+    with open(os.path.join(BIN, "tidegate-participant"), "rb") as program:
+        return has_tsan() and b"librdkafka.so" in program.read()
+
+
 def small_knobs(fixed=1):
     """The `env` of a cluster in which few rows cross internal thresholds; see common/base/knob.h."""
     return {"TIDEGATE_TEST_KNOBS": str(choose_seed(fixed))}
