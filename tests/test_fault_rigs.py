@@ -60,6 +60,7 @@ def test_power_cuts(args):
 
 @pytest.mark.privileged
 @pytest.mark.chaos
+@pytest.mark.timeout(1800)  # its six rounds take about seven minutes
 def test_chaos():
     """Replacing participants and the timing checks are left to `make chaos`."""
     if tide.SHORT:
