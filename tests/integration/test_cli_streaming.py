@@ -93,6 +93,27 @@ def test_large_load(url):
     assert result.returncode == 0 and str(200 * MIB) in result.stdout, result
 
 
+@pytest.mark.long
+@pytest.mark.unsanitized
+@pytest.mark.parametrize(
+    ("name", "header", "row"),
+    [("rows.csv", "k,v,text\n", "1,%s,%s\n"), ("rows.json", "", '{"k":1,"v":%s,"text":"%s"}\n')],
+    ids=["csv", "json"],
+)
+def test_types_of_a_large_file(cluster, tmp_path, name, header, row):
+    """The file is twice as large as the tool's memory, and only its last row has a fraction."""
+    c, path, text = cluster(1, 1), tmp_path / name, "x" * 1024
+    with path.open("w") as file:
+        file.write(header)
+        file.writelines(row % ("1", text) for _ in range(128 * 1024))
+        file.write(row % ("0.5", text))
+    c.sql("CREATE DATABASE d")
+    result = shell('"$@"', "load", "--create", "--url", c.address(), "d.t", path)
+    path.unlink()
+    assert result.returncode == 0, result
+    assert c.read("t", "_scan?columns=v").count("0.5") == 1
+
+
 @pytest.mark.parametrize(
     ("command", "output", "message"),
     [
