@@ -78,3 +78,26 @@ def test_unsorted_load_larger_than_memory_is_read_and_compacted(cluster, model, 
         seconds=300,
     )
     assert list(map(int, c.sql(check)["data"][0])) == expected
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("model", ["DUPLICATE", "UNIQUE"])
+def test_compressible_loads_larger_than_memory_are_read_and_compacted(cluster, model):
+    """The keys of the loads interleave and have a long common prefix, so a merge opens a block of
+    each load before it decodes any. Stored, those blocks are tiny."""
+    c = cluster(1, 1, participant=["memory_bytes=64m", "compaction_flush_rowsets=0"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k VARCHAR(40), v STRING", model, buckets=1)
+    loads, rows, width = 80, 250, 4000
+    for load in range(loads):
+        keys = [f"customer-{row:03}-{load:03}" for row in range(rows)]
+        c.load_ok("t", "".join(f"{key}\t{key:{width}}\n" for key in keys))
+    check = "SELECT count(*), min(length(v)) FROM d.t WHERE rtrim(v) = k"
+    expected = [loads * rows, width]
+
+    assert list(map(int, c.sql(check)["data"][0])) == expected
+    tide.request(c.address(), "POST", "/api/d/t/_compact?wait_ms=0")
+    tide.wait_until(
+        "the versions are in a run", lambda: c.participants[0].metric("tidegate_run_bytes") > 0
+    )
+    assert list(map(int, c.sql(check)["data"][0])) == expected

@@ -633,9 +633,8 @@ static int limit_memory(struct run_cursor *run, struct block_decoder *decoder,
 
     if (is_short)
         end_excerpt(run);
-    else if (run->block_end - run->block_begin == run->reader->meta->block_count)
-        return 0; /* a load of one segment may be replaced by later ones, and never be decoded */
-    /* A whole block is decoded now too, so that the account shows its size to the next segment. */
+    /* A whole block is decoded now too, so that the account shows its size to the next segment. The
+     * stored size is no substitute, because text can be hundreds of times larger when decoded. */
     int err = run->row < run->rows ? run_cursor_fill(run, decoder, msg) : 0;
     if (err != 0 || !is_short)
         return err;
