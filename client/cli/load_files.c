@@ -919,10 +919,8 @@ static int check_same_input(struct file_load *job, bool *is_compared)
     return tg_fail(
         &d->msg, TG_REFUSED,
         "nothing was loaded: label %s has stored an input with other contents or flags in table "
-        "%s.%s, and those rows stay; if this input corrects them, remove or replace them, for "
-        "example with tidegate revert or --overwrite, and give a new --label; if it only repeats "
-        "them, do not "
-        "load it again",
+        "%s.%s, and those rows stay; if this input corrects them, remove them, for example with "
+        "tidegate revert, and give a new --label; if it only repeats them, do not load it again",
         d->label, d->db, d->table);
 }
 

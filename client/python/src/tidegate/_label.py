@@ -101,7 +101,7 @@ def check_same_digest(label: str, earlier: str | None, digest: str, tables: str)
         raise RequestError(
             f"nothing was loaded into {tables}: label {label!r} has stored an earlier batch, and this "
             "one differs from it in its values, columns, order of rows, options or tables. The "
-            "earlier batch stays. If this one corrects it, remove or replace its rows, for example "
-            "with tidegate revert or overwrite=True, and use another label. If it only repeats that "
-            "batch, as in another order or with the current time in a column, do not load it again"
+            "earlier batch stays. If this one corrects it, remove its rows, for example with "
+            "tidegate revert, and use another label. If it only repeats that batch, as in another "
+            "order or with the current time in a column, do not load it again"
         )
