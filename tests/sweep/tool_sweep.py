@@ -134,6 +134,7 @@ class Sweep:
         how = "once" if point.forever == ONCE else "all"
         outcome = "not reached" if hits == 0 else "survived" if status == 0 else f"status {status}"
         self.table[point.kind, how, outcome] += 1
+        messages = [line for line in (out + err).splitlines() if not line.startswith(b"shim")]
         violations = []
         if status is None:
             violations.append(f"did not exit within {TIMEOUT_S} s")
@@ -145,7 +146,7 @@ class Sweep:
             violations.append(
                 f"exited with 0 but printed {out[-200:]!r}, not {expected[1][-200:]!r}"
             )
-        elif not err.strip() and not out.strip():
+        elif not any(messages):
             violations.append(f"exited with {status} without an error message")
         if violations:
             stderr_lines = err.decode(errors="replace").splitlines()
