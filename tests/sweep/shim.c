@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <execinfo.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -109,6 +110,17 @@ static NOINLINE void log_backtrace(enum kind kind, uint64_t at)
     syscall(SYS_write, STDERR_FILENO, line, (size_t)len);
 }
 
+/* Names the file of a call that fails, because not every file must be durable. */
+static void log_file(int fd)
+{
+    char link[32], path[PATH_MAX], line[PATH_MAX + 32];
+
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    int len = (int)readlink(link, path, sizeof path);
+    len = snprintf(line, sizeof line, "shim_file: %.*s\n", len > 0 ? len : 0, path);
+    syscall(SYS_write, STDERR_FILENO, line, (size_t)len);
+}
+
 _Noreturn static void die(void)
 {
     for (;;)
@@ -152,6 +164,8 @@ static NOINLINE bool inject(enum kind kind, int fd, const void *from)
         if (hit && atomic_fetch_add(&control->hits, 1) == 0)
             log_backtrace(kind, at);
     }
+    if (hit && control->action == ACTION_FAIL && fd >= 0)
+        log_file(fd);
     if (hit && control->action == ACTION_CUT && fd >= 0) {
         cut(fd);
         die();
