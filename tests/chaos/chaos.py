@@ -105,6 +105,7 @@ class Round:
             keeps_data = "participants" not in kinds
             self.features = LakeFeatures(cluster, DB, keys, self.partitioned, self.seed, keeps_data)
             self.features.login, self.features.proxy = LOGIN, cluster.gateway
+            self.features.has_wrong_clocks = "clock" in kinds
 
     @property
     def coordinators(self):

@@ -22,6 +22,7 @@ from iceberg_table import Table, canonical
 from mysql_client import connect
 
 KEYS = 24  # that all writers compete for
+MISDATED = "clock was wrong"  # in the error that refuses a read as of an unreliable time
 DDL = (
     "CREATE TABLE IF NOT EXISTS {} (i INT NOT NULL, s INT NOT NULL, c BIGINT, w INT) {} KEY(i, s) "
     'DISTRIBUTED BY HASH(s) BUCKETS 2 PROPERTIES ("retention_seconds" = "86400")'
@@ -57,6 +58,7 @@ class LakeFeatures(Features):
         self.entries = {}  # number of a transaction -> its rows of the journal
         self.acked = set()  # the writes that changed rows
         self.deleted = 0  # acknowledged DELETE statements that did
+        self.has_wrong_clocks = False  # whether faults change the clocks of the coordinators
 
     def prepare(self):
         def create(table):
@@ -156,6 +158,18 @@ class LakeFeatures(Features):
         response = self.get(table, f"_scan?format=csv&columns=i,s,c,w{bound}")
         return rows_of(response), response.headers
 
+    def check_journal(self, version_name, as_of, expected):
+        """Compares the journal with `expected` at the time of a version of the other table. After
+        wrong clocks the cluster may refuse that time for good, which is only counted."""
+        try:
+            found, _ = self.scan(self.journal, f"&as_of={as_of}")
+        except Failed as error:
+            if not (self.has_wrong_clocks and MISDATED in str(error)):
+                raise
+            self.counts["reads of the journal refused after wrong clocks"] += 1
+            return
+        expect(f"{self.journal} at the time of {version_name}", found, sorted(expected))
+
     def check_versions(self):
         """Returns whether every acknowledged write is visible; one may still await publishing."""
         latest = int(self.scan(self.table)[1]["x-tidegate-version"])
@@ -171,8 +185,7 @@ class LakeFeatures(Features):
             elif rows != old:
                 assert any(rows == delete(old) for delete in self.deletes), f"{what} lost rows"
                 deletes += 1
-            found, _ = self.scan(self.journal, f"&as_of={headers['x-tidegate-as-of']}")
-            expect(f"{self.journal} at the time of {what}", found, sorted(journal))
+            self.check_journal(what, headers["x-tidegate-as-of"], journal)
             old = rows
         assert deletes <= len(self.deletes), f"{self.table} has more deletes than were sent"
         if self.acked & set(pending) or deletes < self.deleted:
