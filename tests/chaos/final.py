@@ -144,6 +144,10 @@ class Final:
                 data = wire.request(node, "GET", "/api/nodes").json()["data"]
                 what = ("replicas_behind", "tablets_low", "tablets_moving")
                 lagging = {name: data[name] for name in what if data[name]}
+                if self.run.features and data["moves_wait_for_txn"]:
+                    # A move waits for a rebucketing, which may wait for an abandoned precommit.
+                    for table in self.run.features.keys:
+                        self.run.features.abort_waiting_rebucketing(table)
             except (wire.NoResponse, KeyError, TypeError):
                 pass
             time.sleep(0.25 if lagging else 0)

@@ -168,8 +168,9 @@ class Features:
         what = f"the timeline of {table} has version {version}"
         return tide.wait_until(what, lambda: self.instant(table, version))["label"]
 
-    def idle(self, table):
-        """Aborts a rebucketing that waits: abandoned transactions are settled only later."""
+    def abort_waiting_rebucketing(self, table):
+        """Aborts the table's rebucketing if it waits, because abandoned transactions are settled
+        only later. Returns the unfinished clustering instants that the table had."""
         copies = self.route("GET", table, "_timeline?action=clustering")["instants"]
         copies = [instant for instant in copies if instant["state"] != "COMPLETED"]
         if any(instant.get("reason") for instant in copies):
@@ -177,6 +178,10 @@ class Features:
             for txn in filter(None, (instant["txn"] for instant in copies)):
                 headers = {"txn_id": str(txn), "txn_operation": "abort"}
                 wire.request(node.http, "PUT", f"/api/{self.db}/_stream_load_2pc", headers=headers)
+        return copies
+
+    def idle(self, table):
+        copies = self.abort_waiting_rebucketing(table)
         for instant in copies + self.route("GET", table, "_timeline")["instants"]:
             if instant["state"] != "COMPLETED" and not instant["txn"]:
                 raise Failed(f"unfinished: {instant}")
