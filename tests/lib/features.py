@@ -181,6 +181,7 @@ class Features:
         return copies
 
     def idle(self, table):
+        """Returns True once the table's maintenance has ended, and raises Failed until then."""
         copies = self.abort_waiting_rebucketing(table)
         for instant in copies + self.route("GET", table, "_timeline")["instants"]:
             if instant["state"] != "COMPLETED" and not instant["txn"]:

@@ -5,7 +5,8 @@ Three threads write the same keys of a UNIQUE table: with Parquet loads, with UP
 with SQL transactions that also write a journal. Both tables and the model's are exported.
 
 All versions are kept, and checked at the end. Each must be what one request makes of the version
-before it, so a lost update or a part of a transaction has no explanation."""
+before it, so a lost update or a part of a transaction has no explanation. Only if the cluster
+refuses a version's time after wrong clocks is the journal not compared at that version."""
 
 import itertools
 import shutil
