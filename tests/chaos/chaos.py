@@ -23,6 +23,7 @@ import contextlib
 import os
 import random
 import re
+import statistics
 import sys
 import threading
 import time
@@ -211,7 +212,7 @@ class Round:
         self.measuring = self.options.before > 0
         time.sleep(WARM_S if self.measuring else 0)
         begin = self.sample()
-        time.sleep(self.options.before)
+        self.reference_cost = statistics.median(throughput.reference_costs(self.options.before))
         self.before = (begin, self.sample())
         self.measuring = False
         return throughput.baseline(self.history.acks, begin.at, self.before[1].at)
@@ -224,19 +225,21 @@ class Round:
     def wait_recovery(self, rate):
         """Waits until throughput is back at the baseline."""
         healed = time.monotonic_ns()
-        took, best, machine_busy, half = None, 0, False, None
+        took, best, machine_busy, half, slowdown = None, 0, False, None, None
+        costs = []
         self.measuring = rate is not None
         while rate is not None and took is None:
             now = time.monotonic_ns()
             took, best = throughput.recovery(list(self.history.acks), rate, healed, now)
             if half is None and now - healed > RECOVERY_S * self.options.slow * 5e8:
-                half = self.sample()
+                half, costs = self.sample(), []
+            costs += throughput.reference_costs(0.25)
             if now - healed > RECOVERY_S * self.options.slow * 1e9:
+                slowdown = statistics.median(costs) / self.reference_cost
                 machine_busy = throughput.machine_is_busy(
-                    self.before, (half, self.sample()), os.cpu_count()
+                    self.before, (half, self.sample()), os.cpu_count(), slowdown
                 )
                 break
-            time.sleep(0.25)
         self.measuring = False
         self.history.log(
             p="main",
@@ -246,6 +249,7 @@ class Round:
             best=best,
             back=took,
             machine=machine_busy,
+            slowdown=slowdown,
             s=RECOVERY_S * self.options.slow,
         )
         if machine_busy:

@@ -602,6 +602,8 @@ class Throughput(Case):
         self.assertTrue(less(before, stretch(250, 5, 1), 2))
         self.assertFalse(less(before, stretch(250, 5, 8), 2))  # spare capacity
         self.assertFalse(less(before, stretch(250, 10, 1), 2))  # each commit costs more
+        self.assertTrue(less(before, stretch(250, 10, 8), 2, slowdown=2))  # so does all work
+        self.assertFalse(less(before, stretch(250, 10, 1), 2, slowdown=1.2))
 
 
 class Outcomes(Case):

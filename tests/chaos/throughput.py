@@ -1,17 +1,35 @@
 # SPDX-License-Identifier: Apache-2.0
 """Checks that throughput returns to its baseline once all faults are healed.
 
-Medians of one-second windows are compared, so a single slow second does not count. A drop is blamed
-on the machine if no CPU is idle and commits per CPU second are unchanged."""
+Medians of one-second windows are compared, so a single slow second does not count. Minutes lie
+between the two measurements, and on a shared machine a CPU second is not worth the same in both.
+Each therefore also times some fixed work. A drop is blamed on the machine if that has become slower
+or has no idle CPU, and a commit costs as much of the fixed work as before."""
 
+import math
 import os
 import statistics
+import time
+import zlib
 
 SHARE = 0.9
 SPAN = 5  # windows per median
 SECOND = 10**9
 IDLE = 0.15  # above this idle share, the machine had spare capacity
 TICKS = os.sysconf("SC_CLK_TCK")
+REFERENCE = b" ".join(b"%d" % (n * n % 9973) for n in range(4000))
+
+
+def reference_costs(seconds):
+    """Waits for `seconds`. Returns the CPU seconds of several runs of the fixed work meanwhile."""
+    costs = []
+    end = time.monotonic() + seconds
+    while not costs or time.monotonic() < end:
+        begin = time.thread_time()
+        zlib.compress(REFERENCE)
+        costs.append(time.thread_time() - begin)
+        time.sleep(min(0.05, seconds))
+    return costs
 
 
 class Sample:
@@ -32,15 +50,21 @@ class Sample:
         return cls(at, commits, ours, idle / TICKS)
 
 
-def machine_is_busy(before, after, processors):
-    """`before` and `after` are pairs of samples that delimit two intervals."""
+def machine_is_busy(before, after, processors, slowdown=1):
+    """`before` and `after` are pairs of samples that delimit two intervals. `slowdown` is the cost
+    of the fixed work in the second over that in the first."""
 
-    def per_cpu_second(first, last):
-        return (last.commits - first.commits) / max(last.ours - first.ours, 1e-9)
+    def per_cpu_second(first, last, deviations):
+        """Clients choose their work at random, so a count may be off by its square root."""
+        commits = last.commits - first.commits
+        return (commits + deviations * math.sqrt(commits)) / max(last.ours - first.ours, 1e-9)
 
     first, last = after
     idle = (last.idle - first.idle) / max((last.at - first.at) / SECOND * processors, 1e-9)
-    return idle < IDLE and per_cpu_second(*after) >= SHARE * per_cpu_second(*before)
+    is_limited = idle < IDLE or slowdown > 1 / SHARE
+    return is_limited and per_cpu_second(*after, 1) * slowdown >= SHARE * per_cpu_second(
+        *before, -1
+    )
 
 
 def windows(timestamps, begin, end):
