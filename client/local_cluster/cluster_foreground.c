@@ -140,7 +140,7 @@ static bool continue_stop(struct supervisor *s)
 int cluster_foreground_run(struct cluster *cluster, const struct cluster_foreground *options,
                            struct tg_errmsg *msg)
 {
-    const struct timespec step = {.tv_nsec = CLUSTER_STEP_MS * 1000000L};
+    long step_ms = 0; /* grows, so that a short start is noticed early and a long one is cheap */
     char ca_file[CLUSTER_CA_PATH_BYTES];
     struct supervisor s = {.cluster = cluster, .options = options, .msg = msg};
 
@@ -148,12 +148,14 @@ int cluster_foreground_run(struct cluster *cluster, const struct cluster_foregro
     block_signals(&s);
     while (!s.is_stopping || continue_stop(&s)) {
         const bool is_starting = !s.is_ready && !s.is_stopping;
+        const struct timespec step = {.tv_nsec = step_ms * 1000000L};
         const int number = sigtimedwait(&s.signals, NULL, is_starting ? &step : NULL);
 
         if (number > 0)
             on_signal(&s, number);
         else if (is_starting)
             continue_start(&s);
+        step_ms += step_ms < CLUSTER_STEP_MS;
     }
     return s.err;
 }

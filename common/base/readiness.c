@@ -30,7 +30,7 @@ enum drain_step drain_decide(const struct drain *drain, uint64_t now_ms)
     const uint64_t last_ms = MAX(drain->began_ms, MIN(drain->used_ms, accepts_until_ms));
     const bool is_quiet = drain->used_ms == 0 || now_ms - drain->used_ms >= DRAIN_QUIET_MS;
 
-    if (drain->period_ms == 0 || (is_quiet && !drain->is_busy))
+    if (drain->period_ms == 0 || ((is_quiet || drain->is_alone) && !drain->is_busy))
         return DRAIN_DONE;
     if (now_ms >= last_ms + drain->period_ms)
         return drain->is_busy ? DRAIN_EXPIRED : DRAIN_DONE;

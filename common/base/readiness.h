@@ -38,6 +38,9 @@ struct drain {
     /* When a client last sent a request or was told that the node is ready; 0 if none has. */
     uint64_t used_ms;
     bool is_busy; /* a request is running, or the cluster needs the node */
+    /* It is a single node without an open transaction. A request on its way is then the first of its
+     * client, and has no other node to go to, so a wait would only make a later one fail instead. */
+    bool is_alone;
 };
 
 enum drain_step {

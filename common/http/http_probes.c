@@ -8,13 +8,14 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 
-enum { BACKGROUND_GRACE_MS = 1000, DRAIN_POLL_MS = 20 };
+enum { BACKGROUND_GRACE_MS = 1000, DRAIN_POLL_MS_MAX = 20 };
 
 /* ---- responses ---- */
 
@@ -191,6 +192,7 @@ static void poll_drain(void *data)
     struct http_probes *probes = data;
     const uint64_t now_ms = loop_now_ms(probes->loop);
 
+    probes->drain.is_alone = probes->is_alone(probes->data);
     probes->drain.is_busy = probes->is_busy(probes->data) || http_server_is_busy(probes->server);
     const enum drain_step step = drain_decide(&probes->drain, now_ms);
     if (step == DRAIN_REFUSE && !probes->refuses) {
@@ -198,8 +200,12 @@ static void poll_drain(void *data)
         probes->refuses = true;
         http_server_stop_listening(probes->server);
     }
-    if (step == DRAIN_SERVE || step == DRAIN_REFUSE)
+    if (step == DRAIN_SERVE || step == DRAIN_REFUSE) {
+        /* Soon at first, because an idle node only awaits one response from the leader. */
+        loop_timer_start(probes->timer, MIN(now_ms - probes->drain.began_ms + 1, DRAIN_POLL_MS_MAX),
+                         0);
         return;
+    }
     if (step == DRAIN_EXPIRED)
         log_warn("drain", "expired ms=%" PRIu64 " hint=\"running requests fail; see drain_s\"",
                  now_ms - probes->drain.began_ms);
@@ -222,7 +228,6 @@ void http_probes_drain(struct http_probes *probes, uint64_t period_ms)
     probes->drain.began_ms = loop_now_ms(probes->loop);
     http_server_allow_keep_alive(probes->server, false);
     probes->timer = loop_timer_open(probes->loop, poll_drain, probes);
-    loop_timer_start(probes->timer, DRAIN_POLL_MS, DRAIN_POLL_MS);
     poll_drain(probes);
 }
 

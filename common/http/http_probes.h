@@ -11,14 +11,15 @@
 
 struct http_background;
 
-/* The owner sets the first four members and zeroes the rest, of which it may read the next
+/* The owner sets the first five members and zeroes the rest, of which it may read the next
  * three. */
 struct http_probes {
     /* Returns NULL if the node is ready, or else the reason. */
     const char *(*why_unready)(void *data);
     /* Whether a stopping node has work besides its HTTP requests. Called every few milliseconds. */
     bool (*is_busy)(void *data);
-    void (*drained)(void *data); /* the node must stop */
+    bool (*is_alone)(void *data); /* see struct drain */
+    void (*drained)(void *data);  /* the node must stop */
     void *data;
 
     struct http_server *server; /* closed by the owner, after http_probes_close */

@@ -151,7 +151,8 @@ RECORD_DECLARE(visible_version, VISIBLE_VERSION_FIELDS);
       peers)                   /* all participants */                                         \
     F(ADDED(BOOL), wants_sync) /* an idle node should sync, to measure its disk */            \
     F(ADDED(LIST(RECORD(quarantine_entry), quarantine_count, QUARANTINE_MAX)), quarantine)    \
-    F(ADDED(BOOL), is_quarantine_partial) /* the leader is new, and still lacks reports */
+    F(ADDED(BOOL), is_quarantine_partial) /* the leader is new, and still lacks reports */    \
+    F(ADDED(BOOL), is_alone)              /* see struct drain */
 MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 #endif

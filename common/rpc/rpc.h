@@ -113,6 +113,8 @@ void rpc_client_call_take(struct rpc_client *client, uint16_t type, struct buf *
  * fails, or immediately if the current attempt has also lasted this long. With 0, the default,
  * calls wait until they time out. */
 void rpc_client_set_fail_fast(struct rpc_client *client, uint64_t fail_fast_ms);
+/* Call it when the peer is known to have come back, so that calls do not wait for the next attempt. */
+void rpc_client_end_backoff(struct rpc_client *client);
 /* Call when a response came from the wrong node: a stale DNS record may have led to an IP address
  * that another node has taken over. Closes the connection if it is idle and was made by name, so
  * that the next call resolves again. Done automatically on TG_FENCED and TG_NOT_LEADER. */

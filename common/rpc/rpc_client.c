@@ -227,6 +227,12 @@ void rpc_client_reresolve(struct rpc_client *client)
         rpc_client_disconnect(client);
 }
 
+void rpc_client_end_backoff(struct rpc_client *client)
+{
+    if (client->backing_off)
+        loop_timer_start(client->backoff, 0, 0);
+}
+
 static void rpc_client_on_up(void *data)
 {
     struct rpc_client_link *link = data;

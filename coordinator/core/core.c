@@ -68,6 +68,7 @@ struct daemon *coordinator_core_daemon(const struct coordinator_core *core,
 static void connect_daemons(struct coordinator_core *core)
 {
     core->dispatch.publisher = coordinator_core_daemon(core, &publish_daemon);
+    core->dispatch.prober = coordinator_core_daemon(core, &probe_daemon);
     core->dispatch.repairs = coordinator_core_daemon(core, &repair_daemon);
     core->dispatch.jobs = coordinator_core_daemon(core, &job_daemon);
 }

@@ -111,6 +111,7 @@ static void run(struct daemon *daemon)
     struct probe_daemon *d = (struct probe_daemon *)daemon;
     const struct participants *participants = &daemon_state(daemon)->participants;
     const uint64_t now_ms = daemon_now_ms(daemon);
+    struct network *network = daemon->context->network;
     const bool probes = now_ms >= d->next_probe_ms;
 
     log_check_run(daemon);
@@ -121,12 +122,15 @@ static void run(struct daemon *daemon)
     for (uint32_t i = 0; i < participants->count; i++) {
         const struct participant_info *participant = &participants->list[i];
         const bool alive = health_has_lease(daemon->context->health, participant->node, now_ms);
+        const bool is_first = health_take_first_probe(daemon->context->health, participant->node);
 
         if (alive == d->expired_seen[i]) {
             d->expired_seen[i] = !alive;
             log_liveness(daemon->context->health, participant, alive);
         }
-        if (alive && probes)
+        if (is_first && network->end_backoff != NULL)
+            network->end_backoff(network, participant->node);
+        if (alive && (probes || is_first))
             probe(daemon, participant);
     }
 }

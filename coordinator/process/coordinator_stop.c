@@ -171,11 +171,19 @@ static const char *why_unready(void *data)
     return stalled != NULL ? stalled : readiness_reason(&c->readiness, "", loop_now_ms(c->loop));
 }
 
+static bool is_alone(void *data)
+{
+    const struct coordinator *c = data;
+
+    return ready_check_is_alone(consensus_state(c->core.dispatch.consensus));
+}
+
 /* Also hands leadership over, again if an election has returned it. */
 static bool is_busy(void *data)
 {
     struct coordinator *c = data;
     const uint64_t now_ms = loop_now_ms(c->loop);
+    const uint64_t quiet_ms = is_alone(c) ? 0 : DRAIN_QUIET_MS;
 
     if (consensus_is_leader(c->core.dispatch.consensus) && now_ms >= c->transfer_due_ms) {
         c->transfer_due_ms = now_ms + 2 * (uint64_t)COORDINATOR_TRANSFER_MS;
@@ -183,7 +191,7 @@ static bool is_busy(void *data)
     }
     if (c->mysql != NULL && now_ms >= c->probes.drain.began_ms + DRAIN_ACCEPT_MS)
         mysql_server_drain(c->mysql);
-    return c->transferring || (c->mysql != NULL && mysql_server_is_busy(c->mysql, DRAIN_QUIET_MS));
+    return c->transferring || (c->mysql != NULL && mysql_server_is_busy(c->mysql, quiet_ms));
 }
 
 static void on_drained(void *data)
@@ -194,8 +202,11 @@ static void on_drained(void *data)
 void coordinator_init_probes(struct coordinator *c)
 {
     c->readiness.grace_ms = READINESS_GRACE_MS;
-    c->probes = (struct http_probes){
-        .why_unready = why_unready, .is_busy = is_busy, .drained = on_drained, .data = c};
+    c->probes = (struct http_probes){.why_unready = why_unready,
+                                     .is_busy = is_busy,
+                                     .is_alone = is_alone,
+                                     .drained = on_drained,
+                                     .data = c};
 }
 
 void coordinator_stop_on_signal(void *data)

@@ -20,6 +20,7 @@ enum {
     NOT_FORMED_RETRY_MS = 20,
     HEARTBEAT_TIMEOUT_MS = 10000,
     HEARTBEAT_ATTEMPT_MS = 1000,
+    FIRST_HEARTBEAT_MS = 1, /* of a phase in which the node waits for the leader's consent */
     STOPPING_HEARTBEAT_MS = 100,
     STOPPING_LEADER_WAIT_MS = 3000 /* outlasts an election */
 };
@@ -45,6 +46,8 @@ struct registration {
     rowset_id since_rowset;
     struct readiness readiness;
     bool is_needed;    /* in PHASE_STOPPING */
+    bool is_alone;     /* likewise */
+    uint64_t pause_ms; /* before the last heartbeat of this phase */
     uint64_t asked_ms; /* when the first heartbeat since the last response began, or 0 */
     /* Continuation of a failed save that will be retried, or NULL. */
     void (*after_retry)(struct loop_work *work);
@@ -291,18 +294,25 @@ void registration_start(struct registration *m)
 
 /* ---- Heartbeats ---- */
 
+/* A node that starts or stops usually gets the leader's consent within milliseconds, so it asks again
+ * soon. The pause doubles, because the wait can also be endless. */
 static void next_heartbeat(struct registration *m)
 {
+    const uint64_t ms = m->options.heartbeat_ms;
+    const uint64_t ms_max = m->phase == PHASE_STOPPING ? MIN(ms, STOPPING_HEARTBEAT_MS) : ms;
+
     if (m->fenced)
         return;
-    const uint64_t ms = m->options.heartbeat_ms;
-    loop_timer_start(m->timer, m->phase == PHASE_STOPPING ? MIN(ms, STOPPING_HEARTBEAT_MS) : ms, 0);
+    m->pause_ms =
+        m->phase == PHASE_SERVING ? ms : MIN(MAX(2 * m->pause_ms, FIRST_HEARTBEAT_MS), ms_max);
+    loop_timer_start(m->timer, m->pause_ms, 0);
 }
 
 static void set_phase(struct registration *m, enum heartbeat_phase phase)
 {
     m->phase = phase;
     m->since_rowset = 0;
+    m->pause_ms = 0;
 }
 
 static void record_check(struct registration *m, const struct msg_heartbeat_reply *reply)
@@ -314,6 +324,7 @@ static void record_check(struct registration *m, const struct msg_heartbeat_repl
         return;
     m->since_rowset = reply->since_rowset;
     m->is_needed = has_reason;
+    m->is_alone = m->phase == PHASE_STOPPING && reply->is_alone;
     if (m->phase == PHASE_STOPPING && has_reason &&
         strcmp(reply->reason, m->readiness.reason.text) != 0)
         log_info("drain", "waiting reason=%s", log_quote(reply->reason));
@@ -344,6 +355,11 @@ bool registration_is_needed(const struct registration *m)
            (m->asked_ms == 0 || loop_now_ms(m->loop) - m->asked_ms < STOPPING_LEADER_WAIT_MS);
 }
 
+bool registration_is_alone(const struct registration *m)
+{
+    return m->is_alone;
+}
+
 static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
 {
     struct registration *m = data;
@@ -369,7 +385,7 @@ static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
         if (response.coordinator_count > 0)
             leader_client_learn(m->coordinators, response.coordinators, response.coordinator_count);
         m->hooks.on_heartbeat_reply(m->hooks.data, &response); /* may close */
-    } else
+    } else if (err != TG_CANCELED)                             /* by this node's shutdown */
         log_warn("membership", "heartbeat_failed error=%s reason=%s", tg_err_name(err),
                  log_quote(reply->message));
     if (!end_step(m))

@@ -74,6 +74,8 @@ void registration_drain(struct registration *registration);
 /* After that, true until the leader says that the node may stop, or has not responded for a few
  * seconds. Loop only. */
 bool registration_is_needed(const struct registration *registration);
+/* What the leader has last said since registration_drain; see struct drain. Loop only. */
+bool registration_is_alone(const struct registration *registration);
 /* Waits for the step in flight, then calls closed; no hook runs after that. Loop only. */
 void registration_close(struct registration *registration, void (*closed)(void *data), void *data);
 

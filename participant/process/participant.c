@@ -489,6 +489,13 @@ static bool is_busy(void *data)
            guard_processes(p->api.login.guard)->first != NULL;
 }
 
+static bool is_alone(void *data)
+{
+    const struct participant *p = data;
+
+    return registration_is_alone(p->core.registration);
+}
+
 static int open_http(struct participant *p, struct tg_errmsg *msg)
 {
     p->connections = fd_limit_apply(
@@ -505,8 +512,11 @@ static int open_http(struct participant *p, struct tg_errmsg *msg)
 
     memory_budget_init(&p->client_memory.budget, &p->memory, p->memory.limit / 4, "connections",
                        NULL);
-    p->probes = (struct http_probes){
-        .why_unready = why_unready, .is_busy = is_busy, .drained = stop, .data = p};
+    p->probes = (struct http_probes){.why_unready = why_unready,
+                                     .is_busy = is_busy,
+                                     .is_alone = is_alone,
+                                     .drained = stop,
+                                     .data = p};
     int err = http_probes_open(&p->probes, p->loop, &http, msg);
     return err != 0 ? tg_wrap(msg, err, "http port %u", http.port) : 0;
 }

@@ -101,6 +101,24 @@ def test_stopping_coordinator_does_not_begin_to_serve(cluster):
     assert "coordinator started" not in stopping.log(offset)
 
 
+def test_single_node_drains_only_for_an_open_transaction(cluster):
+    c = draining_cluster(cluster, 1)
+    participant = c.participants[0]
+    c.load_ok("t", "1\n")
+    c.wait_published()
+    participant.signal(signal.SIGTERM)
+    wait_stopped(participant)
+    assert "drain waiting" not in participant.log()
+
+    participant.start()
+    txn = c.precommit("t", "2\n")
+    offset = participant.log_size()
+    participant.signal(signal.SIGTERM)
+    participant.wait_log("requests may still be on their way", offset)
+    c.commit(txn)
+    wait_stopped(participant)
+
+
 @pytest.mark.slow
 def test_drain_ends_with_the_period_or_a_second_signal(cluster):
     c = draining_cluster(cluster, 1)

@@ -23,7 +23,7 @@ static void accept_log_if_agreed(struct consensus *consensus, const struct log_r
     const bool has_majority = 2 * reports->agreeing_count > count;
 
     if (!reports->has_missing &&
-        (count == 0 || waited_ms >= LOG_CHECK_MS ||
+        (reports->agreeing_count >= count || waited_ms >= LOG_CHECK_MS ||
          (has_majority && (reports->probes == 0 || waited_ms >= LOG_CHECK_PROBES_MS))))
         consensus->log_check = LOG_CURRENT;
 }

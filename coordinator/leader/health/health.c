@@ -168,6 +168,7 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
         node->chosen_until_ms =
             MAX(health->listed_ms, health->since_ms) + HEALTH_LIST_CACHE_MS + HEALTH_REDIRECT_MS;
     node->stopping = message->phase == PHASE_STOPPING;
+    node->awaits_probe = message->phase == PHASE_STARTING && (node->starting || node->epoch == 0);
     node->epoch = message->epoch;
     node->previous_heartbeat_ms = node->heartbeat_ms;
     node->heartbeat_ms = node->renewed_ms = now_ms;
@@ -260,6 +261,16 @@ void health_record_error(struct health *health, node_id node, int err)
 
     if (n != NULL && (err == TG_UNREACHABLE || err == TG_CLOSED))
         n->suspect = true;
+}
+
+bool health_take_first_probe(struct health *health, node_id node)
+{
+    struct health_node *n = (struct health_node *)health_find(health, node);
+
+    if (n == NULL || !n->awaits_probe)
+        return false;
+    n->awaits_probe = false;
+    return true;
 }
 
 bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms)

@@ -44,6 +44,7 @@ struct health_node {
     bool stopping;            /* according to the last heartbeat */
     uint64_t chosen_until_ms; /* if so, until when requests that were sent to it may arrive */
     bool was_reached;         /* by a probe, in this epoch */
+    bool awaits_probe;        /* it has just started, and is not ready until a probe reaches it */
     bool suspect;             /* an RPC failed since the last heartbeat */
     bool unreachable;         /* it sends heartbeats, but probes fail */
     uint64_t reached_ms;      /* last successful probe, or when the node came up */
@@ -145,6 +146,8 @@ const struct tablet_backlog *health_backlog(const struct health *health, node_id
 /* Records the status of an RPC. If its connection failed, clients are not redirected to the node until
  * its next heartbeat. */
 void health_record_error(struct health *health, node_id node, int err);
+/* Returns true once after a node's first heartbeat, when it should be probed without delay. */
+bool health_take_first_probe(struct health *health, node_id node);
 /* Records the outcome of a probe. Returns true if the node became unreachable or recovered. */
 bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms);
 /* True if the node has a lease and probes reach it. This is the status shown to operators. */

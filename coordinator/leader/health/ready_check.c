@@ -212,13 +212,20 @@ static int check_quorums(struct check *check)
     return 0;
 }
 
+bool ready_check_is_alone(const struct state *state)
+{
+    return state->coordinators.count == 1 && state->participants.count <= 1 &&
+           state->txns.open.first == NULL;
+}
+
 static void check_needed(struct check *check)
 {
     const struct txn *txn;
 
     if (check_quorums(check) != 0)
         check->since = 0; /* the loads that begin meanwhile need it too */
-    else if (check->now_ms < health_find(check->health, check->node)->chosen_until_ms)
+    else if (check->now_ms < health_find(check->health, check->node)->chosen_until_ms &&
+             !ready_check_is_alone(check->state))
         tg_fail(&check->reason, TG_BUSY, "requests may still be on their way to it");
     else if ((txn = find_txn(check, writes_to_node)) != NULL)
         tg_fail(&check->reason, TG_BUSY, "transaction %" PRIu64 " is writing to it", txn->id);
@@ -242,6 +249,7 @@ bool ready_check_participant(const struct state *state, const struct health *hea
         check_ready(&check, message->phase == PHASE_STARTING);
     reply->phase = message->phase;
     reply->since_rowset = check.since;
+    reply->is_alone = ready_check_is_alone(state);
     snprintf(reply->reason, sizeof reply->reason, "%.*s", (int)sizeof reply->reason - 1,
              check.reason.text);
     return check.is_lagging;

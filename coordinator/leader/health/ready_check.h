@@ -19,7 +19,11 @@
 /* An older transaction does not delay readiness, because its client may have abandoned it. */
 enum { READY_TXN_AGE_MS_MAX = 10 * 60 * 1000 };
 
-/* Sets the reply's phase, since_rowset and reason. The heartbeat must have been recorded.
+/* Whether the cluster has one coordinator, at most one participant, and no open transaction. Its nodes
+ * then stop without waiting for requests that may be on their way; see struct drain. */
+bool ready_check_is_alone(const struct state *state);
+
+/* Sets the reply's phase, since_rowset, is_alone and reason. The heartbeat must have been recorded.
  * elapsed_ms is the replicated time. Visits the lagging tablets and, except in PHASE_SERVING, the
  * open transactions. Returns whether the node is unready because its replicas await repair. */
 bool ready_check_participant(const struct state *state, const struct health *health,

@@ -31,6 +31,8 @@ struct network {
                  uint64_t timeout_ms, rpc_done *done, void *data);
     /* Reports that another node responded to a call to this one; see rpc_client_reresolve. May be NULL. */
     void (*reresolve)(struct network *network, enum network_kind kind, uint64_t id);
+    /* Reports that a participant has started; see rpc_client_end_backoff. May be NULL. */
+    void (*end_backoff)(struct network *network, uint64_t participant);
 };
 
 #endif

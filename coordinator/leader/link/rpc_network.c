@@ -62,12 +62,26 @@ static void reresolve(struct network *network, enum network_kind kind, uint64_t 
             rpc_client_reresolve(pool->nodes[i].client);
 }
 
+static void end_backoff(struct network *network, uint64_t participant)
+{
+    const struct rpc_pool *pools[] = {pool_of(network, NETWORK_PARTICIPANT),
+                                      pool_of(network, NETWORK_PING),
+                                      &((struct rpc_network *)network)->tasks};
+
+    for (size_t i = 0; i < sizeof pools / sizeof pools[0]; i++) {
+        struct rpc_client *client = rpc_pool_find(pools[i], participant);
+
+        if (client != NULL)
+            rpc_client_end_backoff(client);
+    }
+}
+
 int rpc_network_init(struct rpc_network *network, struct loop *loop, const char *secret,
                      struct tg_errmsg *msg)
 {
     int err = rpc_pool_init(&network->tasks, loop, secret, msg);
 
-    network->network = (struct network){call, reresolve};
+    network->network = (struct network){call, reresolve, end_backoff};
     for (unsigned kind = 0; kind < NETWORK_KINDS && err == 0; kind++)
         err = rpc_pool_init(&network->pools[kind], loop, secret, msg);
     return err;

@@ -54,6 +54,7 @@ struct dispatch {
     struct op_workers *workers;
     struct op_growth *growth;
     struct daemon *publisher;
+    struct daemon *prober;         /* may be NULL */
     struct daemon *jobs;           /* may be NULL */
     struct daemon *repairs;        /* NULL disables MSG_DECLARE_LOST */
     struct members_calls *members; /* NULL disables MSG_COORDINATOR */

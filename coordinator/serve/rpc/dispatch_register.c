@@ -151,6 +151,8 @@ static void reply_to_heartbeat(struct dispatch_request *request, bool after_barr
         health_offer_rebucketing(dispatch->health, request->state, message->node, &reply->rebucket);
     replica_reports_record(&dispatch->health->reports, request->state, message,
                            clock_monotonic_ms(dispatch->clock));
+    if (dispatch->prober != NULL && health_find(dispatch->health, message->node)->awaits_probe)
+        daemon_run(dispatch->prober);
     reply->closed_position = dispatch->consensus->ops->applied_index(dispatch->consensus);
     dispatch_reply(request);
 }

@@ -37,7 +37,7 @@ _RESERVATION_PORT = 8099
 _PORT_OFFSETS = range(2000, 23601, 100)
 # The variables that would change how the node is reached. They are usually meant for another one.
 _WITHHELD_VARIABLES = ("PASSWORD", "ROOT_PASSWORD", "TLS_", "HOST", "ADVERTISE_HOST", "PUBLIC_URL")
-# The node's client is closed first, so a drain would only delay each stop by two seconds.
+# The node's client is closed first, so a drain would only wait for transactions that it has left.
 _DEFAULT_VARIABLES = {"TIDEGATE_LOG_LEVEL": "warn", "TIDEGATE_DRAIN_S": "0"}
 _LOG_LEVELS = {"DEBUG": logging.DEBUG, "INFO": logging.INFO, "WARN": logging.WARNING}
 _MESSAGES_KEPT = 20
@@ -160,8 +160,9 @@ class _Node:
             return
         try:
             self._signal_group(signal.SIGTERM)
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                self._process.wait(_STOP_TIMEOUT_S)
+            self._reader.join(_STOP_TIMEOUT_S)  # Popen.wait would poll if it had a timeout
+            if not self._reader.is_alive():
+                self._process.wait()
         finally:
             self._kill()
         if self._process.returncode != 0:

@@ -55,11 +55,22 @@ static void test_drain(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const struct drain drain = {cases[i].period_ms, T, cases[i].used_ms, cases[i].is_busy};
+        const struct drain drain = {cases[i].period_ms, T, cases[i].used_ms, cases[i].is_busy,
+                                    false};
 
         if (drain_decide(&drain, cases[i].now_ms) != cases[i].step)
             fail_msg("case %zu", i);
     }
+}
+
+static void test_single_node_waits_only_for_running_requests(void **state)
+{
+    struct drain drain = {.period_ms = 30000, .began_ms = 100, .used_ms = 100, .is_alone = true};
+
+    (void)state;
+    assert_int_equal(drain_decide(&drain, 100), DRAIN_DONE);
+    drain.is_busy = true;
+    assert_int_equal(drain_decide(&drain, 100), DRAIN_SERVE);
 }
 
 int main(void)
@@ -67,6 +78,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_lasting_failures_end_readiness),
         cmocka_unit_test(test_drain),
+        cmocka_unit_test(test_single_node_waits_only_for_running_requests),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

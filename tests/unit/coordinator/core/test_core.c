@@ -197,6 +197,42 @@ static void test_participant_that_is_down_delays_nothing(void **state)
     assert_int_equal(read_table(), 0);
 }
 
+static int send_heartbeat_of(uint32_t index, enum heartbeat_phase phase)
+{
+    const struct participant_info *node =
+        &coordinator_scene_state(&f.scene)->participants.list[index];
+
+    return request(
+        MSG_HEARTBEAT,
+        &(struct msg_heartbeat){.node = node->node, .epoch = node->epoch, .phase = (uint8_t)phase});
+}
+
+static void test_probes_are_not_awaited_once_all_participants_agree(void **state)
+{
+    (void)state;
+    elect();
+    assert_int_equal(send_heartbeat_of(0, PHASE_SERVING), TG_BUSY);
+    assert_int_equal(send_heartbeat_of(1, PHASE_SERVING), TG_BUSY);
+    assert_int_equal(send_heartbeat_of(2, PHASE_SERVING), 0);
+    assert_int_equal(read_table(), 0);
+}
+
+static void test_starting_participant_is_probed_at_once_but_only_once(void **state)
+{
+    const struct log_point seen = point_after(0);
+
+    (void)state;
+    elect();
+    for (int i = 0; i < 3; i++)
+        answer_probe(seen);
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(send_heartbeat_of(0, PHASE_STARTING), 0);
+        assert_int_equal(f.core.health.log_reports.probes, 1);
+    }
+    answer_probe(seen);
+    assert_true(health_find(&f.core.health, 1)->was_reached);
+}
+
 static void test_new_leader_serves_reads_with_one_participant(void **state)
 {
     (void)state;
@@ -404,6 +440,8 @@ int main(void)
         TEST(test_old_labels_get_only_spare_memory),
         TEST(test_old_labels_get_memory_without_a_tick),
         TEST(test_new_leader_renews_leases_and_waits_for_a_majority),
+        TEST(test_probes_are_not_awaited_once_all_participants_agree),
+        TEST(test_starting_participant_is_probed_at_once_but_only_once),
         TEST(test_new_leader_serves_reads_with_one_participant),
         TEST(test_old_log_is_neither_served_nor_changed),
         TEST(test_lost_point_is_missed_after_later_entries),
