@@ -478,6 +478,7 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
 {
     const struct http_request *http = http_exchange_request(exchange);
     bool has_length = http->framing == HTTP_BODY_LENGTH;
+    const bool declares_no_input = has_length && http->content_length == 0;
     struct upload *upload = tg_must_calloc(1, sizeof *upload);
     struct load_request request = {.db = upload->db,
                                    .table = upload->table,
@@ -486,7 +487,8 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
                                    .options = &upload->options,
                                    .source = &upload->source,
                                    .size_hint = has_length ? http->content_length : 0,
-                                   .is_empty = has_length && http->content_length == 0,
+                                   .is_empty = declares_no_input,
+                                   .declares_no_input = declares_no_input,
                                    .may_be_repeated = true,
                                    .probe_client = probe_client,
                                    .probe_empty = probe_empty,

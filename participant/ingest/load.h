@@ -171,6 +171,7 @@ struct load_request {
     struct load_source *source;   /* read by the worker */
     uint64_t size_hint;           /* input bytes, or 0 if unknown */
     bool is_empty;                /* the input is known to have no bytes */
+    bool declares_no_input;       /* its client has said so, with Content-Length: 0 */
     bool system;                  /* an archive load: exempt from loads_max and body_bytes_max */
     /* NULL, or the number of values that the source has changed, and would have refused at feature level 6.
      * It is read after the end of the input. */

@@ -133,13 +133,15 @@ void load_slips_note_input(struct load_slips *slips, struct slice input)
 }
 
 /* A program that fails before its first row leaves such input. A header line or an empty array shows
- * that there are no rows, and so does an SQL query that has ended. */
+ * that there are no rows, and so does an SQL query that has ended. A client that declares a length of 0
+ * within a transaction has seen that too, and must still commit. A failed pipe has no length. */
 static int check_overwrite_has_input(struct load_pipeline *pipeline)
 {
     const struct load_options *options = pipeline->options;
     const struct commit_options *commit = &options->commit_options;
+    const bool is_declared = options->join != 0 && pipeline->request->declares_no_input;
 
-    if (!commit->overwrite || commit->only_written || options->is_sql ||
+    if (!commit->overwrite || commit->only_written || options->is_sql || is_declared ||
         pipeline->slips.has_content || pipeline->tally.total > 0)
         return 0;
     return refuse(pipeline,

@@ -164,6 +164,24 @@ def test_overwrite_without_input(c, body, headers):
     assert c.scan(table) == STORED
 
 
+def test_overwrite_without_input_in_a_transaction(c, tmp_path):
+    """Only a declared length of 0 asks for it. A pipe has none, and the command sends none."""
+    table = filled_table(c)
+    joined = OVERWRITE | {"two_phase_commit": "true"}
+    for body in (), b"\n":
+        txn = c.begin(next(NAMES))
+        assert_load_failed(c.load(table, body, joined | {"txn_id": txn}), "use TRUNCATE TABLE")
+    (path := tmp_path / "empty.csv").touch()
+    for flags in [], ["--raw"]:
+        load = "load", "--url", c.address(), f"d.{table}", path, "--overwrite", *flags
+        tide.run("tidegate", *load, status=1)
+    txn = c.begin(next(NAMES))
+    c.load_ok(table, b"", joined | {"txn_id": txn})
+    assert c.scan(table) == STORED
+    c.commit(txn)
+    assert c.scan(table) == []
+
+
 def test_emptying_on_purpose(c):
     for body, headers in [
         (b"[]", {"format": "json", "strip_outer_array": "true"}),

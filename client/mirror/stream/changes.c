@@ -416,7 +416,6 @@ int changes_load(struct mirror *m, struct mirror_table *table)
     struct converter *c = tg_must_calloc(1, sizeof *c);
     const bool rewrites = table->destination.definition->key_count == 0 && changes->has_old_rows;
     const bool is_partial = changes->has_unchanged && !rewrites;
-    const bool overwrites = (changes->is_truncated || rewrites) && !is_partial;
     char headers[256];
 
     c->m = m;
@@ -432,19 +431,21 @@ int changes_load(struct mirror *m, struct mirror_table *table)
     snprintf(headers, sizeof headers,
              JSON_LINES "keep_placeholders: true\r\ndocuments_as_strings: true\r\n%s%s",
              c->d->key_count > 0 ? "hidden_columns: __DORIS_DELETE_SIGN__\r\n" : "",
-             is_partial ? "partial_columns: true\r\n" : "");
+             is_partial                          ? "partial_columns: true\r\n"
+             : changes->is_truncated || rewrites ? "overwrite: true\r\n"
+                                                 : "");
     int err = 0;
     if (rewrites)
         err = collect_kept(c);
     else if (changes->may_move_unchanged && c->is_exact)
         err = collect_moved(c);
     if (err == 0 && changes->is_truncated && is_partial) /* one load cannot do both */
-        err = target_overwrite(&m->target, table_destination_name(table), JSON_LINES, NULL, NULL);
+        err = target_load(&m->target, table_destination_name(table), "overwrite: true\r\n", NULL,
+                          NULL);
     rewind_changes(c);
     if (err == 0)
-        err = (overwrites ? target_overwrite
-                          : target_load)(&m->target, table_destination_name(table), headers,
-                                         rewrites ? produce_keyless : produce, c);
+        err = target_load(&m->target, table_destination_name(table), headers,
+                          rewrites ? produce_keyless : produce, c);
     table->changes.invalid_count = c->invalid_count;
     table->changes.layouts = c->layouts;
 
