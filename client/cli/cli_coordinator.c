@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate coordinator: list, add, set-address, drop, transfer. */
+/* tidegate coordinator: list, set-address, drop, transfer. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -118,7 +118,7 @@ static int run(struct client *client, const char *verb, const char *id, uint64_t
 {
     struct tg_errmsg msg = {0};
     const struct json_value *data = NULL;
-    int err = coordinator_admin(client, strcmp(verb, "add") == 0 ? "list" : verb, id, &data, &msg);
+    int err = coordinator_admin(client, verb, id, &data, &msg);
 
     uint64_t leader = err == 0 ? client_json_uint(data, "leader") : 0;
 
@@ -126,9 +126,7 @@ static int run(struct client *client, const char *verb, const char *id, uint64_t
         err = coordinator_admin_wait(client, verb, id, leader, wait_s * 1000, &msg);
     if (err != 0)
         return cli_failed(&msg);
-    if (strcmp(verb, "add") == 0)
-        puts("the coordinator is now a voter");
-    else if (strcmp(verb, "set-address") == 0)
+    if (strcmp(verb, "set-address") == 0)
         printf("address of coordinator %" PRIu64 " updated\n", coordinator_admin_id(id));
     else if (strcmp(verb, "drop") == 0)
         printf("coordinator %" PRIu64 " dropped\n", coordinator_admin_id(id));
@@ -142,10 +140,9 @@ int cli_coordinator(int argc, char **argv)
     struct cli_connect connect = CLI_CONNECT_INIT;
     const struct cli_flag flags[] = {CLI_CLUSTER_TABLE(connect)};
     const struct cli_usage usage = {
-        "tidegate coordinator list | add ENTRY | set-address ENTRY | drop ID | transfer [ID]",
+        "tidegate coordinator list | set-address ENTRY | drop ID | transfer [ID]",
         "Manages the coordinators of a cluster.\n\n"
         "  list         show the coordinators\n"
-        "  add          deprecated: only waits until the coordinator has joined\n"
         "  set-address  record the new address of a coordinator that has moved\n"
         "  drop         remove a coordinator, whether or not it is running\n"
         "  transfer     transfer leadership\n\n"
@@ -162,12 +159,11 @@ int cli_coordinator(int argc, char **argv)
         return rc;
     const char *verb = args.count > 0 ? args.items[0] : "";
     const char *id = args.count > 1 ? args.items[1] : NULL;
-    bool needs_id =
-        strcmp(verb, "set-address") == 0 || strcmp(verb, "add") == 0 || strcmp(verb, "drop") == 0;
+    bool needs_id = strcmp(verb, "set-address") == 0 || strcmp(verb, "drop") == 0;
     bool takes_id = needs_id || strcmp(verb, "transfer") == 0;
 
     if (!takes_id && strcmp(verb, "list") != 0)
-        return cli_usage_error(&usage, "expected list, add, set-address, drop or transfer");
+        return cli_usage_error(&usage, "expected list, set-address, drop or transfer");
     if ((needs_id && id == NULL) || args.count > (takes_id ? 2u : 1u))
         return cli_usage_error(&usage, needs_id && id == NULL ? "a coordinator ID is required"
                                                               : "too many arguments");

@@ -40,7 +40,7 @@ static const struct {
     {"status", cli_status, "say whether loads and reads work, what is wrong, and what to do"},
     {"cluster", cli_cluster, "start, inspect, stop, kill or restart a local cluster"},
     {"cert", cli_cert, "create or list the certificates for TLS"},
-    {"coordinator", cli_coordinator, "list, add or drop coordinators, or transfer leadership"},
+    {"coordinator", cli_coordinator, "list or drop coordinators, or transfer leadership"},
     {"node", cli_node, "list participants; add, decommission, recommission or drop one"},
     {"sql", cli_sql, "run statements or a script, or prompt for statements"},
     {"load", cli_load, "load files into a table, or create a table from them"},

@@ -8,12 +8,11 @@
 #include "common/proto/msg_status.h"
 #include "common/types/ids.h"
 
+/* The values 2 and 5 are retired. */
 enum coordinator_admin {
     COORDINATOR_ADMIN_LIST = 1,
-    COORDINATOR_ADMIN_ADD = 2,         /* deprecated: confirms an id and its address */
     COORDINATOR_ADMIN_DROP = 3,        /* id */
     COORDINATOR_ADMIN_TRANSFER = 4,    /* id, or 0 for the best candidate; replies once started */
-    COORDINATOR_ADMIN_JOIN = 5,        /* no longer sent; treated as ADD */
     COORDINATOR_ADMIN_SET_ADDRESS = 6, /* id and addresses */
     /* Nonce and addresses; a node polls for a new id. TG_BUSY says why it has none yet. */
     COORDINATOR_ADMIN_ASSIGN_ID = 7

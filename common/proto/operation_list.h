@@ -575,7 +575,7 @@ RPC_OPERATION(COORDINATOR_LIST, 35, api_list_coordinators, .need = PRIV_ADMIN,
 RPC_OPERATION(COORDINATOR_CHANGE, 36, api_change_coordinator, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/coordinators/{action}",
     .parameters = {
-        {"action", NULL, OP_CHOICE, .choices = "add, set-address, drop, transfer"},
+        {"action", NULL, OP_CHOICE, .choices = "set-address, drop, transfer"},
         {"id", NULL, OP_NUMBER, .max = UINT32_MAX},
         {"raft", NULL, OP_TEXT, .max = ADDRESS_BYTES - 1},
         {"rpc", NULL, OP_TEXT, .max = ADDRESS_BYTES - 1},

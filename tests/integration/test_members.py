@@ -129,11 +129,7 @@ def test_unsafe_changes_are_rejected(cluster):
     admin(c, "drop", error="has no coordinator 9", id=9)
     admin(c, "transfer", error="is not responding", id=dead.id)
     admin(c, "transfer", error="has no coordinator 9", id=9)
-    addresses = dict(raft=other.raft, rpc=other.rpc, http=other.http)
-    admin(c, "add", id=other.id, **addresses)
-    for number in (dead.id, 4):
-        admin(c, "add", error="the cluster assigns ids", id=number, **addresses)
-    admin(c, "dance", error="expected one of add, set-address, drop, transfer")
+    admin(c, "add", error="expected one of set-address, drop, transfer")
     admin(c, "drop", id=dead.id)
     wait_until("it is removed", lambda: len(c.members()) == 2)
     # A coordinator that was dropped while down finds out and exits.

@@ -145,7 +145,7 @@ def test_add_coordinator_at_vacated_address(cluster):
     added.set_ports()
     added.set_option("mysql_port", c.ports.spare.pop())
     added.start(wait=False)
-    assert "is now a voter" in admin(c, "add", entry(added))
+    wait_until("it is a voter", lambda: c.members().get(2, {}).get("role") == "voter")
 
 
 def test_invalid_addresses_are_refused(cluster):

@@ -408,23 +408,6 @@ static int check_addresses(const struct msg_coordinator *message, struct tg_errm
     return 0;
 }
 
-/* The deprecated requests to add a chosen id succeed only if discovery has had the same result. */
-static int confirm_member(struct call *call, struct tg_errmsg *msg)
-{
-    const struct coordinator_record *known =
-        coordinators_find(&consensus_state(call->calls->consensus)->coordinators, call->message.id);
-
-    if (known == NULL || known->status == COORDINATOR_LEAVING ||
-        strcmp(known->rpc, call->message.rpc) != 0)
-        return tg_fail(
-            msg, TG_REFUSED,
-            "cannot add coordinator %lu: the cluster assigns ids; start it with an empty "
-            "data_dir and no ids in the coordinators option, and it joins by itself",
-            (unsigned long)call->message.id);
-    respond(call, false);
-    return 0;
-}
-
 static void describe(struct call *call)
 {
     static const char *const actions[] = {[COORDINATOR_ADMIN_DROP] = "drop_node",
@@ -464,10 +447,6 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
         err = check_addresses(&call->message, &msg);
         if (err == 0)
             propose(call, COMMAND_COORDINATOR_SET_ADDRESS);
-        break;
-    case COORDINATOR_ADMIN_ADD:
-    case COORDINATOR_ADMIN_JOIN:
-        err = confirm_member(call, &msg);
         break;
     case COORDINATOR_ADMIN_ASSIGN_ID:
         err = check_addresses(&call->message, &msg);

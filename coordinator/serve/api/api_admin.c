@@ -106,13 +106,11 @@ static void copy_address(struct http_query *query, bool is_needed, const char *n
 void api_change_coordinator(struct api_request *request, const struct op_args *args)
 {
     static const enum coordinator_admin actions[] = {
-        COORDINATOR_ADMIN_ADD, COORDINATOR_ADMIN_SET_ADDRESS, COORDINATOR_ADMIN_DROP,
-        COORDINATOR_ADMIN_TRANSFER};
+        COORDINATOR_ADMIN_SET_ADDRESS, COORDINATOR_ADMIN_DROP, COORDINATOR_ADMIN_TRANSFER};
     struct msg_coordinator message = {.action = actions[op_arg(args, "action")->number],
                                       .id = op_arg(args, "id")->number,
                                       .requester = request->requester};
-    const bool has_addresses =
-        message.action == COORDINATOR_ADMIN_ADD || message.action == COORDINATOR_ADMIN_SET_ADDRESS;
+    const bool has_addresses = message.action == COORDINATOR_ADMIN_SET_ADDRESS;
 
     if (message.id == 0 && message.action != COORDINATOR_ADMIN_TRANSFER)
         http_query_fail(&request->query, "parameter id is required and must not be 0");
