@@ -187,9 +187,12 @@ static int set_export_property(const struct named_text *property, struct job *jo
 
 /* Ends the report that `value` names. The property is not stored, so later snapshots and columns are
  * reported. From feature level 6, RESUME does this for a snapshot. */
-static int dismiss_report(const char *value, struct job *job, struct tg_errmsg *msg)
+static int dismiss_report(const char *value, bool has_safe_defaults, struct job *job,
+                          struct tg_errmsg *msg)
 {
-    if (!is_in(value, "new_snapshot unfilled_columns") || job->id == 0)
+    const char *reports = has_safe_defaults ? "unfilled_columns" : "new_snapshot unfilled_columns";
+
+    if (!is_in(value, reports) || job->id == 0)
         return tg_fail(msg, TG_INVALID,
                        "invalid 'dismiss' for job %s; it ends a report of the status, so set it to "
                        "unfilled_columns, with ALTER ROUTINE LOAD",
@@ -204,7 +207,7 @@ static int dismiss_report(const char *value, struct job *job, struct tg_errmsg *
 }
 
 static int set_property(const struct statement *stmt, const struct named_text *property,
-                        struct job *job, struct tg_errmsg *msg)
+                        bool has_safe_defaults, struct job *job, struct tg_errmsg *msg)
 {
     const struct {
         enum job_kind kind;
@@ -240,7 +243,7 @@ static int set_property(const struct statement *stmt, const struct named_text *p
         return 0;
     }
     if (job->kind == ROUTINE_LOAD && strcmp(name, "dismiss") == 0)
-        return dismiss_report(property->value, job, msg);
+        return dismiss_report(property->value, has_safe_defaults, job, msg);
     if (job->kind == ROUTINE_LOAD && strcmp(name, "evolve") == 0) {
         job->limits.evolves = is_in(property->value, "true");
         job->limits.changes_left = job->limits.evolves ? JOB_CHANGES_MAX : 0;
@@ -606,7 +609,7 @@ int job_settings_apply(const struct statement *stmt, uint32_t feature_level, str
     for (uint32_t i = 0; err == 0 && stmt->kind == STATEMENT_ALTER_JOB && i < clauses->count; i++)
         err = set(&job->targets[0].headers, &clauses->list[i], msg);
     for (uint32_t i = 0; err == 0 && i < stmt->job_properties.count; i++)
-        err = set_property(stmt, &stmt->job_properties.list[i], job, msg);
+        err = set_property(stmt, &stmt->job_properties.list[i], has_safe_defaults, job, msg);
     if (err == 0 && job->kind == ROUTINE_LOAD && level_has(feature_level, FEATURE_EXACT_JOBS))
         err = complete_exactness(stmt, has_safe_defaults, job, msg);
     for (uint32_t i = 0; err == 0 && i < job->target_count; i++)

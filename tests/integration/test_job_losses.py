@@ -245,6 +245,8 @@ def test_new_snapshot_and_its_remedy(cluster, broker, partitions, definition):
 
     assert source.send("r", [5, 2], ends=False, lsn=200)
     alter(source.job, max_batch_rows=1)  # which accepts nothing
+    dismiss = f"ALTER ROUTINE LOAD FOR {source.job.name} PROPERTIES ('dismiss' = 'new_snapshot')"
+    assert "invalid 'dismiss'" in c.sql(dismiss, "d", fails=True)
     assert source.send("r", [1], ends=False, lsn=200)
     assert source.send("r", [6], lsn=200)
     wait_snapshot_remedy(source.job)

@@ -121,7 +121,6 @@ static void test_columns_of_earlier_rows_are_reported_until_dismissed(void **sta
     ask(take(TASK_LOAD), COLUMN_MODIFY, "first");
     sql("PAUSE ROUTINE LOAD FOR j");
     sql(ALTER EVENTS);
-    sql(ALTER "PROPERTIES ('dismiss' = 'new_snapshot')");
     check_unfilled("`a`, `b`");
     sql(ALTER "PROPERTIES ('dismiss' = 'unfilled_columns')");
     check_unfilled("");
