@@ -21,10 +21,9 @@ enum {
     CLIENT_BODY_BYTES_MAX = 1024 * 1024 * 1024 /* buffered responses; streams have no limit */
 };
 
-/* The properties of CREATE TABLE that give a table without a TTL the zone UTC, whatever the cluster's
- * zone is. Its TIMESTAMP columns can then store every instant. They mean 'time_zone' = 'UTC', which a
- * cluster of 0.4.0 would refuse. */
-#define CLIENT_TABLE_IN_UTC "'row_ttl.seconds' = '0', 'row_ttl.time_zone' = 'UTC'"
+/* The property of CREATE TABLE that gives a table the zone UTC, whatever the cluster's zone is. Its
+ * TIMESTAMP columns can then store every instant. */
+#define CLIENT_TABLE_IN_UTC "'time_zone' = 'UTC'"
 
 struct client;
 

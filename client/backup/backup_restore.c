@@ -259,8 +259,7 @@ static int create_table(struct restore *r, const struct json_value *table)
     return err;
 }
 
-/* TIMESTAMP values are local times of the original cluster. A cluster of 0.4.0 would refuse the
- * property 'time_zone', so this uses its alias. */
+/* TIMESTAMP values are local times of the original cluster. */
 static int keep_timestamp_zone(struct restore *r, const struct json_value *table)
 {
     const char *zone = backup_text(table, "timestamp_zone");
@@ -271,8 +270,7 @@ static int keep_timestamp_zone(struct restore *r, const struct json_value *table
     const int err = backup_session_sql(&r->session, &r->sql);
     if (err != 0 || json_value_count(json_value_get(r->session.data, "data")) == 0)
         return err;
-    return on_table(r, "ALTER TABLE", table,
-                    " SET ('row_ttl.seconds' = '0', 'row_ttl.time_zone' = '%s')", zone);
+    return on_table(r, "ALTER TABLE", table, " SET ('time_zone' = '%s')", zone);
 }
 
 /* Copies what follows `prefix`, up to a quote. */

@@ -362,9 +362,8 @@ static void warn_of_nested_instants(const struct file_load *job, const char *zon
                 job->columns.names[i], job->options->zone != NULL ? job->options->zone : zone);
 }
 
-/* Appends the PROPERTIES of a new table. If they give it a zone, the load uses that too.
- * `in_utc` is the text for that zone. */
-static void print_properties(struct file_load *job, const char *in_utc, struct buf *statement)
+/* Appends the PROPERTIES of a new table. If they give it a zone, the load uses that too. */
+static void print_properties(struct file_load *job, struct buf *statement)
 {
     const bool is_partial = job->options->is_partial;
     const bool is_in_utc = column_list_has_instants(&job->columns);
@@ -372,7 +371,7 @@ static void print_properties(struct file_load *job, const char *in_utc, struct b
     if (is_partial || is_in_utc)
         buf_printf(statement, "\nPROPERTIES (%s%s%s)",
                    is_partial ? "'enable_unique_key_merge_on_write' = 'true'" : "",
-                   is_partial && is_in_utc ? ", " : "", is_in_utc ? in_utc : "");
+                   is_partial && is_in_utc ? ", " : "", is_in_utc ? CLIENT_TABLE_IN_UTC : "");
     if (is_in_utc && job->options->zone == NULL)
         strcpy(job->table_zone, "UTC");
 }
@@ -400,18 +399,14 @@ static int create_table(struct file_load *job)
     ascii_backquote(options->table, &statement);
     int err =
         column_list_print_definition(&job->columns, &layout, options->strict, &statement, msg);
-    const size_t properties_at = statement.len;
-    print_properties(job, CLIENT_TABLE_IN_UTC, &statement);
+    print_properties(job, &statement);
     const char *text = buf_cstr(&statement);
     TG_CHECK_MEMORY(text != NULL);
     if (err == 0 && !options->dry_run)
         err = destination_create(&job->destination, text);
     job->is_overtaken = err != 0 && options->evolve && msg->cause == CAUSE_TABLE_EXISTS;
-    statement.len = properties_at; /* the user sees the zone as SHOW CREATE TABLE gives it */
-    print_properties(job, "'time_zone' = 'UTC'", &statement);
-    TG_CHECK_MEMORY(buf_cstr(&statement) != NULL);
     if (err == 0 && (!options->quiet || options->dry_run))
-        printf("%s;\n", buf_cstr(&statement));
+        printf("%s;\n", text);
     buf_close(&statement);
     return err != 0 ? tg_wrap(msg, err, "could not create table %s.%s", options->db, options->table)
                     : 0;
@@ -738,16 +733,6 @@ static void report(const struct upload *upload, const struct json_value *respons
         fprintf(stderr, "warning: %s: %" PRIu64 " further values were changed\n", path, unlisted);
 }
 
-/* Whether a participant of release 0.4.0 has stored a file, and so has kept its empty fields. */
-static bool has_kept_empty_fields(const struct file_load *job)
-{
-    for (size_t i = 0; i < job->count && !job->options->keep_empty; i++)
-        if (job->uploads[i].is_csv &&
-            json_value_get(json_doc_root(job->uploads[i].response), "EmptyFieldAsNull") == NULL)
-            return true;
-    return false;
-}
-
 static bool refuses_shared_keys(const struct file_load *job)
 {
     const struct load_files_options *options = job->options;
@@ -755,17 +740,6 @@ static bool refuses_shared_keys(const struct file_load *job)
     return options->shared_keys == SHARED_KEYS_REFUSE ||
            (options->shared_keys == SHARED_KEYS_DEFAULT && !job->has_version &&
             options->key != NULL);
-}
-
-/* Warns of what the server has done to the rows of a load that is about to commit. */
-static void warn_of_rows(const struct file_load *job)
-{
-    if (job->options->shared_keys != SHARED_KEYS_ALLOW && !refuses_shared_keys(job))
-        load_keys_warn(job->uploads, job->count);
-    if (has_kept_empty_fields(job))
-        fputs("warning: empty fields in text columns stay empty strings, because a participant has "
-              "not been upgraded; to accept that, add --keep-empty\n",
-              stderr);
 }
 
 /* Whether the command precommits in order to check the load itself, and not only for --two-phase. */
@@ -791,11 +765,6 @@ static int run_checks(struct file_load *job, const char **failed)
     struct client_options client = check_client(job);
     int err = 0;
 
-    /* A check for NULL would pass without having seen those fields. */
-    if (options->checks.count > 0 && has_kept_empty_fields(job))
-        return tg_fail(&d->msg, TG_REFUSED,
-                       "the checks would not see empty fields as NULL; finish the upgrade of the "
-                       "cluster, or add --keep-empty");
     if (refuses_shared_keys(job))
         err = load_keys_check(d, &client, job->uploads, job->count, options->shared_keys);
     if (err == 0 && job->omitted.table != NULL)
@@ -878,8 +847,8 @@ static int run_transaction(struct file_load *job)
     buf_close(&remedy);
     if (err == 0 && job->watched_us != 0)
         err = undo_ddl_check_watch(d, job->watched_us);
-    if (err == 0)
-        warn_of_rows(job);
+    if (err == 0 && options->shared_keys != SHARED_KEYS_ALLOW && !refuses_shared_keys(job))
+        load_keys_warn(job->uploads, job->count);
     /* The checks come first, so that the files of a refused load can be loaded again in another set. */
     if (err == 0 && precommits_for_checks(job) && (err = check_transaction(job)) != 0)
         return err;

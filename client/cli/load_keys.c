@@ -24,19 +24,6 @@ void load_keys_warn(const struct upload *uploads, size_t count)
 }
 
 /* Sets *doc to the server's count. The caller closes it, also after an error. */
-static int count_keys(struct destination *d, const struct client_options *options,
-                      struct json_doc **doc)
-{
-    int err = destination_check(d, options, "_check", "count_keys=true", "keys", doc);
-
-    /* A node of release 0.5.0 has only the other route, which needs SELECT_PRIV. */
-    if (err == TG_NOT_FOUND) {
-        json_doc_close(*doc);
-        err = destination_check(d, options, "_scan", "count_keys=true", "keys", doc);
-    }
-    return err != 0 ? tg_wrap(&d->msg, err, "the keys could not be counted") : 0;
-}
-
 static int compare_counts(struct destination *d, const struct json_value *counted,
                           const struct upload *uploads, size_t count,
                           enum shared_keys_action action)
@@ -70,16 +57,12 @@ int load_keys_check(struct destination *d, const struct client_options *options,
                     const struct upload *uploads, size_t count, enum shared_keys_action action)
 {
     struct json_doc *doc = NULL;
-    int err = count_keys(d, options, &doc);
+    int err = destination_check(d, options, "count_keys=true", "keys", &doc);
 
     if (err == 0)
         err = compare_counts(d, json_doc_root(doc), uploads, count, action);
+    else
+        tg_wrap(&d->msg, err, "the keys could not be counted");
     json_doc_close(doc);
-    /* A cluster at feature level 4 cannot count, which must not stop a load that did not ask for it. */
-    if (err == TG_UNSUPPORTED && action == SHARED_KEYS_DEFAULT) {
-        fprintf(stderr, "warning: %s\n", d->msg.text);
-        load_keys_warn(uploads, count);
-        return 0;
-    }
     return err;
 }

@@ -72,8 +72,7 @@ static void find_time_zone(const char *definition, char zone[NAME_BYTES])
 {
     char value[NAME_BYTES];
 
-    if (find_property(definition, "time_zone", zone) ||
-        find_property(definition, "row_ttl.time_zone", zone))
+    if (find_property(definition, "time_zone", zone))
         return;
     bool is_dynamic = find_property(definition, "dynamic_partition.enable", value)
                           ? strcasecmp(value, "false") != 0
@@ -286,10 +285,6 @@ int destination_stored_input(struct destination *d, struct stored_input *stored)
     TG_CHECK_MEMORY(buf_cstr(&route) != NULL);
     int err = call(d, "GET", d->table, buf_cstr(&route), &data);
     buf_close(&route);
-    if (err == TG_UNSUPPORTED)
-        tg_fail(&d->msg, err,
-                "a node of an earlier release cannot describe that load; run the command again "
-                "when all coordinators are upgraded");
     if (err != 0)
         return tg_wrap(&d->msg, err, "nothing was loaded, because the label has committed before");
     if (strcmp(client_json_str(data, "state", ""), "FINISHED") != 0)
@@ -445,8 +440,7 @@ int destination_commit_unchanged_since(struct destination *d, uint64_t since_us)
 }
 
 int destination_check(struct destination *d, const struct client_options *options,
-                      const char *route, const char *query, const char *member,
-                      struct json_doc **doc)
+                      const char *query, const char *member, struct json_doc **doc)
 {
     struct client *client = NULL;
     struct http_reply reply = {0};
@@ -454,7 +448,7 @@ int destination_check(struct destination *d, const struct client_options *option
     int err = client_open(options, &client, &d->msg);
 
     *doc = NULL;
-    client_target(&target, d->db, d->table, route);
+    client_target(&target, d->db, d->table, "_check");
     buf_printf(&target, "?txn_id=%" PRIu64 "&%s", d->txn, query);
     TG_CHECK_MEMORY(buf_cstr(&target) != NULL);
     if (err == 0) {
@@ -465,8 +459,6 @@ int destination_check(struct destination *d, const struct client_options *option
         err = client_unexpected_response(&reply, &d->msg);
     if (err == 0 && json_value_get(json_doc_root(*doc), member) == NULL)
         err = client_response_error(json_doc_root(*doc), &d->msg);
-    if (err != 0 && (reply.status == 400 || reply.status == 404))
-        err = reply.status == 400 ? TG_UNSUPPORTED : TG_NOT_FOUND;
     http_reply_close(&reply);
     buf_close(&target);
     client_close(client);

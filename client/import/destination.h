@@ -100,11 +100,10 @@ int destination_abort(struct destination *destination, const char *reason);
 int destination_commit_unchanged(struct destination *destination);
 /* Likewise, but fails with TG_CONFLICT if the partitions that it writes have changed since that time. */
 int destination_commit_unchanged_since(struct destination *destination, uint64_t since_us);
-/* Reads the precommitted transaction through a route of the table, with a client of its own, because that
+/* Reads the precommitted transaction through the route _check, with a client of its own, because that
  * may take as long as a load. Sets *doc to the response, which has `member`. The caller closes it, also
- * after an error. TG_NOT_FOUND if the node does not know the route, and TG_UNSUPPORTED if it refuses the query. */
+ * after an error. */
 int destination_check(struct destination *destination, const struct client_options *options,
-                      const char *route, const char *query, const char *member,
-                      struct json_doc **doc);
+                      const char *query, const char *member, struct json_doc **doc);
 
 #endif

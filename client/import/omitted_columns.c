@@ -50,10 +50,7 @@ static int check_some(const struct omitted_columns *omitted, uint32_t *next, str
     buf_append_str(&query, "omitted=");
     client_url_encode(buf_cstr(&names), &query);
     TG_CHECK_MEMORY(buf_cstr(&query) != NULL);
-    int err = destination_check(d, options, "_check", buf_cstr(&query), "erases", &doc);
-    if (err == TG_NOT_FOUND)
-        tg_fail(&d->msg, err, "%.200s; if a node still has release 0.5.0, finish the upgrade",
-                TG_ERRMSG(d->msg.text)->text);
+    int err = destination_check(d, options, buf_cstr(&query), "erases", &doc);
     if (err != 0)
         tg_wrap(&d->msg, err,
                 "the input lacks columns of table %s.%s (name its fields with --columns if that is "

@@ -16,10 +16,6 @@ static int request_undo(const struct destination *d, struct tg_errmsg *msg)
     if (d->was_preempted) /* the server learns of that attempt only when it begins */
         return tg_fail(msg, TG_REFUSED, "a later attempt with label %s may need the table",
                        d->label);
-    if (d->ddl.table_id == 0)
-        return tg_fail(msg, TG_REFUSED,
-                       "the cluster has not reported the statement's version, as it does once its "
-                       "upgrade to 0.5.0 is finished");
     client_target(&target, d->db, d->table, "_undo_ddl");
     buf_printf(&target, "?table_id=%" PRIu64 "&version=%" PRIu64 "&label=", d->ddl.table_id,
                d->ddl.version);

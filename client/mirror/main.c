@@ -421,12 +421,9 @@ static bool is_for_dropped_partitions(const char *property)
     return false;
 }
 
-/* Refuses a --property that has no effect on mirrored tables. If an export already has it, as release 0.4
- * allowed, this only warns, because a service that no longer starts would leave its slot retaining WAL. */
+/* Refuses a --property that has no effect on mirrored tables. */
 static int check_export_properties(const struct command *command, struct mirror *m)
 {
-    if (m->position.id != 0 && partitions_warn_if_export_keeps_dropped(m))
-        return 0;
     for (size_t i = 0; i < command->properties.count; i++)
         if (is_for_dropped_partitions(command->properties.items[i]))
             return tg_fail(&m->msg, TG_INVALID,

@@ -130,7 +130,7 @@ void load_response_print(const struct load_options *options, const struct load_r
     /* Lets a client notice a participant that ignores the header `exact`. */
     if (options->exact != EXACT_OFF)
         json_member_str(&json, "Exact", exactness_name(options->exact));
-    /* Likewise for a participant of release 0.4.0, which takes this value for false. */
+    /* Without this, the command of 0.5.0 warns and refuses to run checks. It serves until clients are upgraded. */
     if (options->empty_field_as_null == EMPTY_NULL_IN_VALUES)
         json_member_str(&json, "EmptyFieldAsNull", LOAD_EMPTY_NULL_IN_VALUES);
     if (options->report_shared_keys)

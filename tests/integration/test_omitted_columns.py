@@ -196,18 +196,6 @@ def test_next_attempt_preempts_the_precommit_of_a_commit(c, proxy):
     assert rows(c, table)[2:] == [(3, None, 30)]
 
 
-def test_commit_precommits_on_a_node_of_the_previous_release(c, proxy):
-    """Such a node accepts the header preemptible only on a begin."""
-    table = new_table(c)
-    txn = tidegate.connect(proxy.address).transaction("d", if_unchanged=True)
-    txn.load(table, {"k": [3], "name": ["x"], "price": [30]})
-    body = b"""{"status": "INVALID_ARGUMENT", "msg": "header 'preemptible' belongs on a begin"}"""
-    head = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close\r\n\r\n"
-    proxy.edit_response(b"preemptible", lambda _: head + body)
-    txn.commit()
-    assert rows(c, table)[2:] == [(3, "x", 30)]
-
-
 def test_input_with_all_columns_is_not_checked(c, proxy, client):
     client.load(new_table(c), {"price": [11], "NAME": ["x"], "k": [1]})
     assert not [r for r in proxy.requests if b"precommit" in r or b"/_check" in r]

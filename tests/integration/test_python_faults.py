@@ -228,15 +228,6 @@ def test_preempted_transaction_does_not_begin_again(c, proxy, client, t):
     assert (c.load_state("preempted"), keys(client, t)) == ("ABORTED", [])
 
 
-def test_label_cannot_be_compared_by_an_earlier_release(proxy, client, t):
-    client.load(t, frame(1), label="earlier")
-    proxy.edit_response(
-        b"/_label", lambda _: b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n"
-    )
-    with pytest.raises(tidegate.RequestError, match="when all coordinators are upgraded"):
-        client.load(t, frame(2), label="earlier")
-
-
 def test_digest_cannot_be_read(proxy, t):
     client = tidegate.connect(proxy.address, retry_for=0.1)
     proxy.lose_response(LOAD)

@@ -2,7 +2,7 @@
 """A mirror that the program of an earlier release began continues with its types, and without a copy."""
 
 import contextlib
-import json
+import itertools
 import re
 
 import pytest
@@ -11,6 +11,7 @@ import previous_release
 import tide
 from mirrored import Mirrored
 from test_copy import RANGE_ROWS, kill, table_ids
+from test_mirror import ALL_TYPES, VALUES, literal, mirrored
 
 TABLES = """CREATE TYPE mood AS ENUM ('sad');
     CREATE TABLE t (k int PRIMARY KEY, a int[], at timestamptz, day date, ssn text, e mood, l mood[]);
@@ -31,18 +32,15 @@ def definitions(m):
 
 
 @pytest.mark.parametrize(
-    "programs, properties",
-    [
-        (previous_release.programs, ()),
-        (previous_release.oldest_programs, ("--property", "keep_dropped_partitions=true")),
-    ],
+    "programs",
+    [previous_release.programs, previous_release.oldest_programs],
     ids=["previous", "oldest"],
 )
-def test_mirror_continues(postgres, node, monkeypatch, programs, properties):
-    """The earlier release is killed during a copy. 0.4.0 has also accepted a property that is now refused."""
+def test_mirror_continues(postgres, node, monkeypatch, programs):
+    """The earlier release is killed during a copy."""
     with contextlib.closing(Mirrored(postgres, node)) as m:
         export = "--export", f"{node.folder}/exports/{m.db}"
-        flags = *FLAGS, *export, *properties
+        flags = *FLAGS, *export
         write = WRITE.replace("{{1},{2}}", "{1}")
         m.use_proxy()
         m.source(TABLES)
@@ -68,6 +66,46 @@ def test_mirror_continues(postgres, node, monkeypatch, programs, properties):
         output = m.run("--verify")
         assert output.count("equal, 3 rows") == 3 and "big: equal, 12 rows" in output
         assert m.target("SELECT day, ssn FROM t") == [["infinity", None]] * 3
+
+
+def test_running_mirror_outlasts_the_upgrade_of_its_cluster(postgres, cluster, monkeypatch):
+    """Each step has all types, a new table, and the changes that the mirror sends as an empty overwrite."""
+    release = previous_release.programs()
+    c = cluster(1, 1, programs=release)
+    values = itertools.zip_longest(*VALUES.values())
+    rows = ", ".join(f"({k}, {', '.join(map(literal, row))})" for k, row in enumerate(values))
+    large = "(SELECT string_agg(md5(i::text), '') FROM generate_series(1, 300) i)"
+    steps = itertools.count()
+
+    def write_and_compare():
+        step = next(steps)
+        m.source("TRUNCATE t; DELETE FROM keyless")
+        m.wait_equal()
+        m.source(
+            f"INSERT INTO t VALUES {rows}; INSERT INTO keyless VALUES (1)",
+            f"TRUNCATE toasted; INSERT INTO toasted VALUES (1, 1, {large}); UPDATE toasted SET n = 2",
+            f"CREATE TABLE t{step} (LIKE t INCLUDING ALL); INSERT INTO t{step} TABLE t",
+        )
+        m.wait_equal()
+
+    with mirrored(postgres, c) as m:
+        m.source(f"""CREATE TABLE t (k int PRIMARY KEY, {ALL_TYPES});
+            CREATE TABLE toasted (k int PRIMARY KEY, n int, v text);
+            CREATE TABLE keyless (k int); ALTER TABLE keyless REPLICA IDENTITY FULL""")
+        with monkeypatch.context() as patch:
+            patch.setattr(tide, "BIN", release)
+            m.run("--once")
+            child = m.start()
+        write_and_compare()
+        for node in c.participants + c.coordinators:
+            node.stop()
+            node.programs = tide.BIN
+            node.start()
+            c.wait_healthy()
+            write_and_compare()
+        tide.wait_until("the level rises", lambda: c.leader().metric("tidegate_feature_level") == 6)
+        write_and_compare()
+        assert child.poll() is None and m.copies("t") == 1
 
 
 def test_mirror_of_release_3_keeps_its_types(postgres, node, monkeypatch):
@@ -97,26 +135,6 @@ def test_mirror_of_release_3_keeps_its_types(postgres, node, monkeypatch):
         assert "time_zone" not in m.target("SHOW CREATE TABLE later")[0][1]
         m.source("DROP TABLE p0")
         assert "deleted the rows" in m.run("--once")
-        m.run("--verify")
-
-
-def test_staging_table_is_not_trusted_after_release_3(postgres, node, monkeypatch):
-    """That release moves the position without the staging table, and does not save copy_columns."""
-    with contextlib.closing(Mirrored(postgres, node)) as m:
-        m.source(
-            "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 9999)"
-        )
-        with monkeypatch.context() as patch:
-            patch.setenv("TIDEGATE_TEST_MIRROR_RANGE_ROWS", "1")
-            child = m.start()
-        tide.wait_until("the copy has begun", lambda: m.staging_tables())
-        has_rows = "SELECT 1 FROM _mirror WHERE get_json_int(copy, '$.rows') > 0"
-        tide.wait_until("a range is read", lambda: m.target(has_rows))
-        child.kill()
-        [[text]] = m.target("SELECT definition FROM _mirror WHERE oid = 0")
-        settings = json.dumps(json.loads(text) | {"copy_columns": 0})
-        m.target(f"UPDATE _mirror SET definition = '{settings}' WHERE oid = 0")
-        assert "release 0.3 has moved the position" in m.run("--once")
         m.run("--verify")
 
 

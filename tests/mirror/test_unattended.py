@@ -45,8 +45,6 @@ def test_mirror_is_no_archive(m):
     m.target("ALTER EXPORT lake PROPERTIES ('keep_dropped_partitions' = 'true')")
     m.source("DROP TABLE p0")
     wait_logged(m, warning)
-    m.children[-1].kill()
-    assert warning in m.run("--once", *export, "keep_dropped_partitions=true")
 
 
 def test_another_write_mode_than_that_of_the_export(m):

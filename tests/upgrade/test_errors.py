@@ -44,6 +44,6 @@ def test_stored_error_is_the_same_in_both_releases(release, cluster, reason):
         lost.kill()
         drop = ("tidegate", "node", "drop", str(lost.id), "--url", c.address())
         tide.wait_until("it is dropped", lambda: "dropped" in tide.run(*drop, status=None))
-    recluster = ("tidegate", "recluster", "--url", c.address(), "d.t", "--buckets", "64")
-    assert reason in tide.run(*recluster, status=1)
+    recluster = ("recluster", "--url", c.address(), "d.t", "--buckets", "64")
+    assert reason in tide.run(f"{release}/tidegate", *recluster, status=1)
     c.wait_equal_states()

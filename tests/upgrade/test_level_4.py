@@ -9,13 +9,11 @@ from pathlib import Path
 
 import routine_load
 import tide
-import tidegate
 from export_history import Export
 from test_compression import TEXT_BYTES, compacted_bytes, create, load_digests
 from test_release import (
     HELD,
     LEVEL,
-    NOW,
     check_all,
     check_level_2,
     check_level_4,
@@ -36,15 +34,6 @@ def populate_to_level_4(c, db, s3):
     populate(c, db, s3)
     populate_level_2(c, db)
     populate_level_4(c, db)
-
-
-def upgrade_in_steps(c):
-    """Yields with 0.4.0, with this build at level 4, and at the highest level."""
-    yield "old"
-    switch(c, tide.BIN, is_held=True)
-    yield "held"
-    upgrade_at_once(c)
-    yield "raised"
 
 
 def test_level_stays_while_held_and_then_rises_in_one_step(oldest, cluster, s3, tmp_path):
@@ -176,16 +165,7 @@ def test_clients_and_the_loads_of_the_oldest_command(oldest, cluster, tmp_path, 
     def load(table, *flags):
         return tide.run("tidegate", "load", f"d.{table}", path, *flags, status=None)
 
-    for count, step in enumerate(upgrade_in_steps(c), 1):
-        is_old = step == "old"
-        assert "Already loaded" in load("derived", "--shared-keys=refuse")
-        repeated = load("given", "--label=given", "--shared-keys=refuse")
-        assert ("are upgraded" if is_old else "could not be compared") in repeated
-        assert ("stay empty strings" in load(step, "--create", "--key=k")) == is_old
-        assert c.scan(step)[1] == ["2", '""' if is_old else "\\N"]
-        counted = load(step, "--overwrite", "--shared-keys=refuse")
-        assert ("Loaded 2 rows" if step == "raised" else "could not be counted") in counted
-        with tidegate.connect(c.address()) as client:
-            with client.transaction("d", label=f"python_{step}") as txn:
-                txn.load("frames", {"k": [count], "at": [NOW]}, create=True, evolve=True)
-            assert client.read("d.frames").num_rows == count
+    upgrade_at_once(c)
+    assert "Already loaded" in load("derived", "--shared-keys=refuse")
+    assert "could not be compared" in load("given", "--label=given", "--shared-keys=refuse")
+    assert c.scan("derived") == c.scan("given") == [["1", "a"], ["2", '""']]

@@ -14,13 +14,11 @@ from pathlib import Path
 from urllib.parse import quote
 
 import pymysql
-import pytest
 
 import background
 import routine_load
 import test_routine_load_avro as avro
 import tide
-import tidegate
 from change_stream import ChangeStream, create_table
 from export_history import Export
 from features import MODELS, Features
@@ -493,49 +491,37 @@ def test_labels_and_reports_remain(release, cluster):
 
 
 def test_daily_job_during_the_upgrade(release, cluster, tmp_path):
-    """The clients of this release work at each step, and recognize what the previous command loaded."""
+    """The previous command works at each step. This release's recognizes what that one has loaded."""
     c = cluster(1, 1, programs=release)
     (path := tmp_path / "rows.csv").write_text("id,note,at\n1,,2026-01-01T00:00:00Z\n2,x,\n")
-    load = "load", "--url", c.address(), "d.t", path
+    old = Path(release, "tidegate")
+
+    def load(program, table, *flags):
+        return tide.run(program, "load", "--url", c.address(), f"d.{table}", path, *flags)
+
     for flags in ["--create"], ["--label", "old"]:
-        tide.run(Path(release, "tidegate"), *load, *flags)
+        load(old, "t", *flags)
     for step, _ in enumerate(upgrade_in_turn(c)):
-        assert "Already loaded" in tide.run("tidegate", *load)
-        assert "stored the same input" in tide.run("tidegate", *load, "--label", "old")
-        check = "--keep-empty", f"--check=SELECT * FROM t{step} WHERE id < 0"
-        tide.run("tidegate", *load[:3], f"d.t{step}", path, "--create", *check, "-l", step)
-        with tidegate.connect(c.address()) as client:
-            with client.transaction("d", label=f"python{step}") as txn:
-                txn.load("frames", {"k": [step], "at": [NOW]}, create=True, evolve=True)
-            assert client.read("d.frames").num_rows == step + 1
+        check = f"--check=SELECT * FROM t{step} WHERE id < 0"
+        load(old, f"t{step}", "--create", "--key=id", "--shared-keys=refuse", check)
+        assert [row[:2] for row in c.scan(f"t{step}")] == [["1", "\\N"], ["2", "x"]]
+    for program in old, "tidegate":
+        assert "Already loaded" in load(program, "t")
+        assert "stored the same input" in load(program, "t", "--label", "old")
     assert len(c.scan("t")) == 4
 
 
-def test_empty_fields_and_shared_keys_during_the_upgrade(release, cluster, tmp_path, monkeypatch):
-    c = cluster(1, 1, tide.WAIT_VISIBLE, programs=release)
-    monkeypatch.setenv("TIDEGATE_URL", c.address())
-    path = tmp_path / "blank.csv"
-    path.write_text("k,v\n1,a\n2,\n")
-    for table, label in ("derived", []), ("given", ["--label=given"]):
-        tide.run(f"{release}/tidegate", "load", f"d.{table}", path, "--create", "--key=k", *label)
-
-    def load(table, *flags):
-        return tide.run("tidegate", "load", f"d.{table}", path, *flags, status=None)
-
+def test_truncate_of_the_previous_mirror(release, cluster):
+    """It sends an overwrite of zero bytes. tests/mirror/test_previous_release.py runs that program."""
+    c = cluster(1, 1, programs=release)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", key="UNIQUE")
     for step, _ in enumerate(upgrade_in_turn(c)):
-        assert "Already loaded" in load("derived", "--shared-keys=refuse")
-        assert "stored the same input" in load("given", "--label=given", "--shared-keys=refuse")
-        table = f"t{step}"
-        assert "Loaded 2 rows" in load(table, "--create", "--key=k")
-        assert c.scan(table)[1] == ["2", "\\N"]
-        checked = load(table, "--overwrite", f"--check=SELECT k FROM {table} WHERE v IS NULL")
-        assert "nothing was loaded" in checked
-        assert "Loaded 2 rows" in load(table, "--overwrite", "--shared-keys=refuse")
-        with tidegate.connect(c.address()) as client:
-            assert client.load(f"d.{table}", {"k": [3, 3], "v": ["b", "c"]}).rows == 2
-            with pytest.raises(tidegate.RequestError, match="nothing was loaded"):
-                client.load(f"d.{table}", {"k": [1]})
-        assert c.scan(table)[0] == ["1", "a"]
+        c.load_ok("t", b"1\n")
+        txn = c.begin(f"mirror-1-{step}")
+        c.precommit("t", b"", {"txn_id": txn, "strict_mode": "true", "overwrite": "true"})
+        c.commit(txn)
+        assert c.scan("t") == []
 
 
 def switch(c, programs, is_held):

@@ -33,8 +33,7 @@ static uint64_t deadline_s(void)
     return text != NULL && ascii_parse_uint(text, 1, UINT32_MAX, &seconds) ? seconds : DEADLINE_S;
 }
 
-/* Declares a deadline and a JSON list of tables. Either may be NULL, and then stays as it is. A
- * cluster that lacks the feature is no error. */
+/* Declares a deadline and a JSON list of tables. Either may be NULL, and then stays as it is. */
 static int declare(struct mirror *m, const uint64_t *within_s, const char *tables)
 {
     struct buf body = BUF_INIT;
@@ -49,8 +48,7 @@ static int declare(struct mirror *m, const uint64_t *within_s, const char *table
     const int err =
         target_declare(&m->target, POSITION_TABLE, buf_slice(&body), &m->freshness.declared);
     buf_close(&body);
-    m->freshness.is_unsupported = err == TG_UNSUPPORTED;
-    return m->freshness.is_unsupported ? 0 : err;
+    return err;
 }
 
 /* Prints one entry of the list. A reason that is too long loses its whole remedy, which follows a
@@ -124,7 +122,7 @@ int freshness_declare_tables(struct mirror *m, bool is_visible)
     buf_close(&text);
     f->checksum = err == 0 ? checksum : 0;
     /* Without a first deadline, a mirror that never catches up would never be reported. */
-    if (err == 0 && f->keeps_deadline && !f->declared.has_deadline && !f->is_unsupported)
+    if (err == 0 && f->keeps_deadline && !f->declared.has_deadline)
         err = declare(m, &(uint64_t){deadline_s()}, NULL);
     return err;
 }
@@ -132,11 +130,10 @@ int freshness_declare_tables(struct mirror *m, bool is_visible)
 static int renew(struct mirror *m, uint64_t within_s)
 {
     struct mirror_freshness *f = &m->freshness;
-    const struct mirror_freshness before = *f;
+    const uint64_t count_before = f->declared.incomplete_count;
     const int err = declare(m, &within_s, NULL);
-    /* An operator has cleared the declaration, or the cluster has been upgraded. */
-    const bool lacks_list = f->declared.incomplete_count != before.declared.incomplete_count ||
-                            (before.is_unsupported && !f->is_unsupported);
+    /* An operator has cleared the declaration. */
+    const bool lacks_list = f->declared.incomplete_count != count_before;
 
     if (err != 0 || !lacks_list)
         return err;

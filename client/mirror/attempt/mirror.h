@@ -39,7 +39,6 @@ struct wal_sample {
 /* See freshness.c. Times are monotonic. */
 struct mirror_freshness {
     bool keeps_deadline; /* it runs until it is stopped, or in place of one that does */
-    bool is_unsupported; /* the cluster was below feature level 4 at the last request */
     struct target_declaration declared; /* from the last response */
     uint64_t checksum; /* of the list that was last sent; 0 if the list must be sent again */
     struct wal_sample samples[WAL_SAMPLES];
@@ -78,7 +77,7 @@ struct mirror {
     struct stop_refusals *refusals;
 
     struct target_table position; /* the position table, as this process left it */
-    bool has_copy_columns;        /* its last writer has maintained ADDED_COLUMNS; see position.c */
+    bool has_copy_columns;        /* it is known to have ADDED_COLUMNS; see position.c */
     uint64_t lsn; /* 0 if there is no usable slot: one is created, and all tables are copied */
     struct source_commit last; /* the stream has no other between it and `lsn` */
     char source_id[64];        /* of the cluster and the database */

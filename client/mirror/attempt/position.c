@@ -244,23 +244,14 @@ int position_take(struct mirror *m)
     if (err != 0 || (err = position_read(m)) != 0)
         return err;
     if (m->position.id == 0)
-        return tg_fail(&m->msg, TG_INVALID,
-                       "could not find the id of table %s." POSITION_TABLE
-                       ", which a cluster before release 0.3 does not list; upgrade the cluster to "
-                       "the mirror's release",
+        return tg_fail(&m->msg, TG_CONFLICT, "another process has dropped table %s." POSITION_TABLE,
                        m->target.db);
     target_abort(&m->target, next_label(m, label));
     if (m->has_copy_columns)
         return 0;
     err = target_sql(&m->target, "ALTER TABLE", POSITION_TABLE,
                      "ADD COLUMN IF NOT EXISTS (" ADDED_COLUMNS ")", NULL);
-    if (err != 0 || (err = position_read(m)) != 0 || m->has_copy_columns)
-        return err;
-    /* Release 0.3 has committed last. If a later one ran before it, the added columns are stale. */
-    FOR_EACH_TABLE (table, m)
-        if (table->staging != NULL || table_is_delayed(table))
-            position_request_copy(table, "a mirror of release 0.3 has moved the position");
-    return 0;
+    return err != 0 ? err : position_read(m);
 }
 
 int position_refresh(struct mirror *m)

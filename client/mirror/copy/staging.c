@@ -54,13 +54,12 @@ static int create_table(struct mirror *m, const struct mirror_table *table, cons
 int staging_create(struct mirror *m, struct mirror_table *table, const char *definition)
 {
     struct stored_table staged = {.definition = definition_parse(definition)};
-    const bool is_exported = m->freshness.is_unsupported; /* both need feature level 4 */
     char name[NAME_BYTES];
 
     TG_CHECK_MEMORY(staged.definition != NULL);
     snprintf(name, sizeof name, POSITION_TABLE "_%u_copy_%0*" PRIu64, table->oid, TIME_DIGITS,
              m->position.changed_us);
-    int err = create_table(m, table, name, staged.definition, is_exported);
+    int err = create_table(m, table, name, staged.definition, false);
     if (err == 0 && (staged.id = target_find(&m->target, name).id) == 0)
         err = tg_fail(&m->msg, TG_CONFLICT, "another process has dropped table %s", name);
     if (err != 0) {
@@ -68,8 +67,7 @@ int staging_create(struct mirror *m, struct mirror_table *table, const char *def
         return err;
     }
     table_note_copy_started(table, name, staged);
-    table->staging->is_exported = is_exported;
-    table->staging->is_renamed = !is_exported && target_find(&m->target, table->name).id == 0;
+    table->staging->is_renamed = target_find(&m->target, table->name).id == 0;
     return 0;
 }
 

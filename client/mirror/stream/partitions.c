@@ -130,17 +130,16 @@ int partitions_check_changes(struct mirror *m, struct mirror_table *table)
 
 /* ---- Removed partitions ---- */
 
-bool partitions_warn_if_export_keeps_dropped(struct mirror *m)
+void partitions_warn_if_export_keeps_dropped(struct mirror *m)
 {
     char export[NAME_BYTES];
 
     if (target_find_export_keeping_dropped(&m->target, export) != 0 || export[0] == '\0')
-        return false;
+        return;
     log_warn("mirror",
              "export %s.%s has keep_dropped_partitions, which does not apply to mirrored tables: "
              "rows that leave PostgreSQL also leave the lake; archive them before you drop them",
              m->target.db, export);
-    return true;
 }
 
 /* Until DETACH CONCURRENTLY has ended, an older transaction may still commit rows of the partition. It

@@ -16,8 +16,8 @@ bool partitions_are_due(const struct mirror *m, const struct mirror_table *table
 int partitions_delete(struct mirror *m, struct mirror_table *table);
 /* Counts the version of a deletion that an earlier attempt has made, but not recorded. */
 int partitions_recover(struct mirror *m, struct mirror_table *table);
-/* Warns, and returns true, if an export of the database has keep_dropped_partitions. The cluster cannot
+/* Warns if an export of the database has keep_dropped_partitions. The cluster cannot
  * refuse that property, since the database may also have partitioned tables that are not mirrored. */
-bool partitions_warn_if_export_keeps_dropped(struct mirror *m);
+void partitions_warn_if_export_keeps_dropped(struct mirror *m);
 
 #endif

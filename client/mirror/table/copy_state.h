@@ -22,7 +22,7 @@ struct staging {
     /* Saved in the position table: */
     char name[NAME_BYTES];
     struct stored_table original; /* what readers see meanwhile; owns its definition */
-    bool is_exported;             /* the cluster is too old to keep the table out of exports */
+    bool is_exported;             /* a saved copy that began below feature level 4 */
     bool is_renamed;              /* the last step finds the table's name free */
     uint64_t order_hash;          /* of the index's order, which last_key refers to */
     struct buf last_key;          /* that a range has read; empty before the first row */

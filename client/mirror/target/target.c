@@ -373,11 +373,6 @@ int target_declare(struct target *t, const char *table, struct slice body,
     if (err == 0 && (err = client_envelope(&reply, &doc, &data, t->msg)) == 0) {
         result->has_deadline = json_value_get(data, "due_in_s") != NULL;
         result->incomplete_count = client_json_uint(data, "incomplete");
-    } else if (err == TG_REFUSED &&
-               json_doc_parse(reply.body.data, reply.body.len, NULL, &doc, NULL) == 0) {
-        if (strcmp(client_json_str(json_doc_root(doc), "msg", ""), tg_err_name(TG_UNSUPPORTED)) ==
-            0)
-            err = TG_UNSUPPORTED;
     }
     json_doc_close(doc);
     http_reply_close(&reply);
@@ -511,8 +506,8 @@ static int send_load(struct target *t, const char *url, const char *headers, str
     return err != 0 && body->err == 0 ? tg_fail_with(t->msg, err, &msg) : 0;
 }
 
-static int load(struct target *t, const char *table, const char *headers, bool overwrites,
-                target_producer *produce, void *data)
+int target_load(struct target *t, const char *table, const char *headers, target_producer *produce,
+                void *data)
 {
     struct body body = {.produce = produce, .data = data};
     struct buf url = BUF_INIT, all = BUF_INIT;
@@ -524,34 +519,15 @@ static int load(struct target *t, const char *table, const char *headers, bool o
                "txn_id: %s\r\ntwo_phase_commit: true\r\nstrict_mode: true\r\nexact: false\r\n"
                "timezone: UTC\r\n%s",
                t->txn, headers);
-    if (overwrites)
-        buf_append_str(&all, "overwrite: true\r\n");
     do {
         body.rows = body.bytes = 0;
         next_piece(&body);
-        if (overwrites && body.piece.len == 0) { /* the server takes no input for a mistake */
-            buf_append_str(&all, "strip_outer_array: true\r\n");
-            buf_append_str(&body.piece, "[]");
-            TG_CHECK_MEMORY(body.piece.err == 0);
-        }
         err = body.err == 0 ? send_load(t, text_of(&url), text_of(&all), &body) : 0;
     } while (err == 0 && body.produce != NULL);
     buf_close(&body.piece);
     buf_close(&url);
     buf_close(&all);
     return err != 0 ? tg_wrap(t->msg, err, "could not load table %s", table) : body.err;
-}
-
-int target_load(struct target *t, const char *table, const char *headers, target_producer *produce,
-                void *data)
-{
-    return load(t, table, headers, false, produce, data);
-}
-
-int target_overwrite(struct target *t, const char *table, const char *headers,
-                     target_producer *produce, void *data)
-{
-    return load(t, table, headers, true, produce, data);
 }
 
 /* ---- Reads ---- */

@@ -70,7 +70,7 @@ struct target_declaration {
     bool has_deadline;
     uint64_t incomplete_count;
 };
-/* Sends a JSON body to the table's route _freshness. TG_UNSUPPORTED below feature level 4. */
+/* Sends a JSON body to the table's route _freshness. */
 int target_declare(struct target *target, const char *table, struct slice body,
                    struct target_declaration *result);
 
@@ -79,9 +79,6 @@ typedef int target_producer(void *data, struct buf *out, uint64_t *rows);
 /* Adds all rows to the open transaction, or fails. `produce` may be NULL. */
 int target_load(struct target *target, const char *table, const char *headers,
                 target_producer *produce, void *data);
-/* The same, but the rows replace those that the table had before the transaction. They must be JSON. */
-int target_overwrite(struct target *target, const char *table, const char *headers,
-                     target_producer *produce, void *data);
 
 /* Returning false makes the read fail. */
 typedef bool target_visitor(void *data, const struct json_value *row);

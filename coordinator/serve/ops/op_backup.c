@@ -255,7 +255,7 @@ static void print_table(const struct op_call *call, const struct table *table,
     print_freshness(&table->freshness, op_state(call)->elapsed_ms, out);
     table_text_print_definition(&defined, &text);
     print_text(out, "definition", &text);
-    table_text_print_properties(table, ZONE_AS_ALIAS, &text);
+    table_text_print_properties(table, &text);
     print_text(out, "properties", &text);
     table_text_print_dynamic(table, &text);
     print_text(out, "dynamic_properties", &text);

@@ -279,7 +279,7 @@ static int create_like(struct op_call *call, struct tg_errmsg *msg)
     if (err != 0 || (err = catalog_find_db(&op_state(call)->catalog, db, &database, msg)) != 0 ||
         (err = catalog_find_table(database, stmt->source_table, &source, msg)) != 0)
         return err;
-    table_text_print(source, DIALECT_DORIS, ZONE_AS_PROPERTY, &call->draft.response);
+    table_text_print(source, DIALECT_DORIS, &call->draft.response);
     TG_CHECK_MEMORY(call->draft.response.err == 0);
     call->draft.replication_grows = source->replication_grows;
     op_offload(call, parse_source, create_table);

@@ -177,15 +177,6 @@ int op_describe(const struct op_call *call, struct result *out, struct tg_errmsg
     return 0;
 }
 
-/* A leader of 0.4.0 cannot parse the property. `tidegate load` of 0.4.0 does not find it, and names no
- * zone. That is harmless, except in a cluster without a zone, whose loads do not default to the table's. */
-static enum zone_spelling zone_spelling_of(const struct state *state)
-{
-    const bool has_zone = state->time_zone[0] != '\0';
-
-    return state_has(state, FEATURE_ZONE_PROPERTY) && has_zone ? ZONE_AS_PROPERTY : ZONE_AS_ALIAS;
-}
-
 int op_show_create_table(const struct op_call *call, struct result *out, struct tg_errmsg *msg)
 {
     const struct table *table;
@@ -197,7 +188,7 @@ int op_show_create_table(const struct op_call *call, struct result *out, struct 
     int err = find_described(call, &own, &table, msg);
     if (err != 0)
         return err;
-    table_text_print(table, call->dialect, zone_spelling_of(op_state(call)), &text);
+    table_text_print(table, call->dialect, &text);
     result_text(out, table->name);
     result_take(out, &text);
     schema_close(&own.schema);

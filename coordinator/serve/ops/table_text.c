@@ -220,7 +220,7 @@ static void print_key_properties(const struct schema *schema, struct buf *out)
     }
 }
 
-static void print_ttl(const struct table *table, enum zone_spelling spelling, struct buf *out)
+static void print_ttl(const struct table *table, struct buf *out)
 {
     const struct schema *schema = &table->schema;
     const struct schema_column *column = row_ttl_column(schema);
@@ -235,10 +235,9 @@ static void print_ttl(const struct table *table, enum zone_spelling spelling, st
         buf_append_str(out, ",\n\"row_ttl.column\" = ");
         print_string(out, column->name);
     }
-    if (schema->ttl.seconds > 0 || spelling == ZONE_AS_ALIAS)
+    if (schema->ttl.seconds > 0)
         buf_printf(out, ",\n\"row_ttl.seconds\" = \"%u\"", schema->ttl.seconds);
-    buf_printf(out, ",\n\"%s\" = \"%s\"",
-               spelling == ZONE_AS_ALIAS ? TABLE_ZONE_ALIAS : TABLE_ZONE_PROPERTY, zone);
+    buf_printf(out, ",\n\"" TABLE_ZONE_PROPERTY "\" = \"%s\"", zone);
 }
 
 void table_text_print_dynamic(const struct table *table, struct buf *out)
@@ -253,8 +252,7 @@ void table_text_print_dynamic(const struct table *table, struct buf *out)
     }
 }
 
-void table_text_print_properties(const struct table *table, enum zone_spelling spelling,
-                                 struct buf *out)
+void table_text_print_properties(const struct table *table, struct buf *out)
 {
     buf_printf(out, "\"write_quorum\" = \"%s\"", table->write_all ? "all" : "majority");
     buf_printf(out, ",\n\"concurrency\" = \"%s\"", table->occ ? "occ" : "nbcc");
@@ -272,7 +270,7 @@ void table_text_print_properties(const struct table *table, enum zone_spelling s
         buf_append_str(out, ",\n\"" ALLOW_OFFSET_GAPS "\" = \"true\"");
     if (table->is_unexported)
         buf_append_str(out, ",\n\"export\" = \"false\"");
-    print_ttl(table, spelling, out);
+    print_ttl(table, out);
     if (table->retention.clustering_loads == CLUSTERING_OFF)
         buf_append_str(out, ",\n\"clustering_loads\" = \"off\"");
     else if (table->retention.clustering_loads != CLUSTERING_AUTO)
@@ -334,8 +332,7 @@ void table_text_print_definition(const struct table *table, struct buf *out)
 }
 
 /* All that follows the name. */
-static void print_table(const struct table *table, bool mysql, enum zone_spelling spelling,
-                        struct buf *out)
+static void print_table(const struct table *table, bool mysql, struct buf *out)
 {
     print_definition(table, false, mysql, out);
     if (table->id == 0)
@@ -345,7 +342,7 @@ static void print_table(const struct table *table, bool mysql, enum zone_spellin
                table->replication);
     table_text_print_dynamic(table, out);
     buf_append_str(out, table->dynamic.count > 0 ? ",\n" : "");
-    table_text_print_properties(table, spelling, out);
+    table_text_print_properties(table, out);
     buf_append_str(out, mysql ? ")" : "\n)");
     for (size_t i = start; mysql && i < out->len; i++) /* those in strings are escaped */
         if (out->data[i] == '\n')
@@ -451,12 +448,12 @@ static bool print_comment(const char *version, const struct buf *text, struct bu
     return true;
 }
 
-static void print_dump(const struct table *table, enum zone_spelling spelling, struct buf *out)
+static void print_dump(const struct table *table, struct buf *out)
 {
     struct buf own = BUF_INIT, mariadb = BUF_INIT;
     const size_t start = out->len;
 
-    print_table(table, false, spelling, &own);
+    print_table(table, false, &own);
     print_mariadb_table(table, &mariadb);
     const uint64_t next = MIN(auto_increment_next(table), INT64_MAX);
     if (next > 1) { /* the row with the last value may have been deleted */
@@ -473,14 +470,13 @@ static void print_dump(const struct table *table, enum zone_spelling spelling, s
     buf_close(&mariadb);
 }
 
-void table_text_print(const struct table *table, enum query_dialect dialect,
-                      enum zone_spelling spelling, struct buf *out)
+void table_text_print(const struct table *table, enum query_dialect dialect, struct buf *out)
 {
     buf_append_str(out, table->id != 0 ? "CREATE TABLE " : "CREATE TEMPORARY TABLE ");
     ascii_backquote(table->name, out);
     if (dialect == DIALECT_DUMP && table->id != 0)
-        print_dump(table, spelling, out);
+        print_dump(table, out);
     else
-        print_table(table, dialect != DIALECT_DORIS, spelling, out);
+        print_table(table, dialect != DIALECT_DORIS, out);
     buf_append_str(out, dialect == DIALECT_DORIS ? ";" : "");
 }

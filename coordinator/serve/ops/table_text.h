@@ -7,21 +7,15 @@
 #include "common/proto/msg_query.h"
 #include "coordinator/machine/state/catalog.h"
 
-/* How a definition gives the table's zone: as TABLE_ZONE_PROPERTY, or as TABLE_ZONE_ALIAS with the
- * seconds of the TTL, which every release reads. */
-enum zone_spelling { ZONE_AS_PROPERTY, ZONE_AS_ALIAS };
-
 /* Appends a CREATE TABLE statement from which statement_parse() makes the same table. One of information_schema
  * has only its columns. */
-void table_text_print(const struct table *table, enum query_dialect dialect,
-                      enum zone_spelling spelling, struct buf *out);
+void table_text_print(const struct table *table, enum query_dialect dialect, struct buf *out);
 
 /* The same in parts, for a restore. The first is what follows the name, up to the properties; it has
  * no partitions, and AUTO_INCREMENT starts above the values in use. The properties lack
  * replication_num and those of dynamic partitioning. */
 void table_text_print_definition(const struct table *table, struct buf *out);
-void table_text_print_properties(const struct table *table, enum zone_spelling spelling,
-                                 struct buf *out);
+void table_text_print_properties(const struct table *table, struct buf *out);
 void table_text_print_dynamic(const struct table *table, struct buf *out);
 void table_text_print_partition(const struct table *table, const struct partition *partition,
                                 struct buf *out);

@@ -14,7 +14,6 @@ from .errors import ConflictError, RequestError
 
 SharedKeys: TypeAlias = Literal["warn", "refuse", "allow"]
 
-# A header, because release 0.4.0 ignores an unknown header but refuses an unknown parameter.
 REPORT_HEADERS = {"report_shared_keys": "true"}
 
 
@@ -59,13 +58,10 @@ def check_keys(http: Transport, txn_id: int, reports: Sequence[KeyReport]) -> No
     for name in sorted({report.name for report in reports if report.refuses}):
         own = [report for report in reports if report.name == name]
         is_asked = any(report.refuses and not report.is_default for report in own)
-        try:
-            counted = _count_keys(http, txn_id, name)
-        except RequestError as error:
-            if is_asked or error.status != 400:
-                raise
-            log.warning("a cluster at feature level 4 cannot check %s for shared keys", name)
-            continue
+        target = route(*name, "_check", txn_id=txn_id, count_keys=True)
+        counted = ask_about_precommit(
+            http, target, "keys", f'shared_keys="refuse" could not check {name}'
+        )
         rows, keys = sum(report.rows for report in own), counted["keys"]
         if rows != keys:
             examples = [counted.get("shared_key"), *(report.example for report in own)]
@@ -91,24 +87,7 @@ def ask_about_precommit(http: Transport, target: str, field: str, failure: str) 
         # A transaction cannot be read once the condition of one of its loads has failed.
         kind = ConflictError if "condition failed" in str(error) else RequestError
         message = f"nothing was loaded, because {failure}: {error}"
-        if error.status == 404 and error.cause is None:
-            message += "; if a node still has release 0.5.0, finish the upgrade"
         raise kind(message, error.status, error.cause) from None
-
-
-def _count_keys(http: Transport, txn_id: int, name: TableName) -> dict[str, Any]:
-    def ask(path: str) -> dict[str, Any]:
-        target = route(*name, path, txn_id=txn_id, count_keys=True)
-        return ask_about_precommit(
-            http, target, "keys", f'shared_keys="refuse" could not check {name}'
-        )
-
-    try:
-        return ask("_check")
-    except RequestError as error:
-        if error.status != 404:
-            raise
-    return ask("_scan")  # a node of release 0.5.0 has only this route, which needs SELECT_PRIV
 
 
 def _such_as(example: str | None) -> str:

@@ -64,15 +64,8 @@ def earlier_load(http: Transport, name: TableName, label: str) -> EarlierLoad:
         failure.may_have_applied = False
         raise
     except RequestError as refused:
-        is_unknown_route = refused.status == 404 and refused.cause is None
-        reason = (
-            f"label {label!r} has committed, and a node of an earlier release cannot describe that "
-            "load; repeat this one when all coordinators are upgraded"
-            if is_unknown_route
-            else refused
-        )
         raise RequestError(
-            f"could not load {name}: {reason}", refused.status, refused.cause
+            f"could not load {name}: {refused}", refused.status, refused.cause
         ) from None
     if found["state"] != "FINISHED":
         raise RequestError(

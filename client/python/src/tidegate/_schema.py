@@ -35,8 +35,7 @@ NAME_RULE = f"must have 1 to {NAME_BYTES_MAX} bytes, and no control characters; 
 # `tidegate load` refuses a CSV file without a header for a table whose comment begins like this.
 REORDERED = "Created by tidegate load, which "
 # A zone with daylight saving time could not store every instant.
-# This means 'time_zone' = 'UTC', which a cluster of 0.4.0 would refuse.
-IN_UTC = "'row_ttl.seconds' = '0', 'row_ttl.time_zone' = 'UTC'"
+IN_UTC = "'time_zone' = 'UTC'"
 FIRST_LEVEL = "__index_level_0__"  # pyarrow's column for an index of pandas
 MERGE_ON_WRITE = "'enable_unique_key_merge_on_write' = 'true'"
 RESULT_TYPES = {

@@ -64,7 +64,6 @@ REASON_CHARS_MAX = 200  # that the server keeps of the reason for an abort
 ALREADY = re.compile(r"transaction \[\d+\] is already (\w+)")
 TOO_FEW_REPLICAS = "Failed to commit txn"
 NOT_WRITTEN = " does not write table "  # in the refusal of a read
-ONLY_BEGIN_IS_PREEMPTIBLE = "'preemptible' belongs on a begin"  # from a node of release 0.5.0
 
 
 class Transaction:
@@ -166,7 +165,7 @@ class Transaction:
     def precommit(self) -> None:
         """Ends the loads. Their rows are then durable, and only this transaction's reads see them."""
         self._require("precommit", "open", "precommitted")
-        self._precommit(lambda: self._advance("precommit"))
+        self._precommit()
 
     def read(self, table: str, **options: Any) -> pa.Table:
         """Returns a table as it would be if the precommitted transaction committed now. A table that
@@ -203,7 +202,7 @@ class Transaction:
         self._start()
         has_checks = any(load.keys.refuses or load.omitted.names() for load in self._loads)
         if (self._condition or has_checks) and self.state == "open":
-            self._precommit(self._precommit_preemptibly)
+            self._precommit(preemptible="true")
         retry = self._http.retry(f"commit {self.label!r}")
         retry.in_doubt = self.state == "unknown"
         try:
@@ -273,10 +272,11 @@ class Transaction:
         assert self._id is not None
         return self._id
 
-    def _precommit(self, attempt: Callable[[], dict[str, Any]]) -> None:
+    def _precommit(self, **headers: str) -> None:
         with self._abandoning():
             self._start()
-            self._http.retry(f"precommit {self.label!r}").run(attempt)
+            retry = self._http.retry(f"precommit {self.label!r}")
+            retry.run(lambda: self._advance("precommit", **headers))
             if self.state == "open":
                 check_keys(self._http, self._start(), [load.keys for load in self._loads])
                 self._check_omitted()
@@ -367,15 +367,6 @@ class Transaction:
                 self._must_restart = False
             self._sent += 1
         return response
-
-    def _precommit_preemptibly(self) -> dict[str, Any]:
-        if "preemptible" not in self._begin_headers:
-            try:
-                return self._advance("precommit", preemptible="true")
-            except RequestError as error:
-                if ONLY_BEGIN_IS_PREEMPTIBLE not in str(error):
-                    raise
-        return self._advance("precommit")
 
     def _commit(self) -> dict[str, Any]:
         if self._condition or self._checked_us is None:
