@@ -22,27 +22,34 @@ enum {
     KEYED_BUSY_BYTES = 1024 * 1024,
     BATCH_ROWSET_ROWS = 1024, /* on average; a merge cursor is as fast for larger rowsets */
     FLUSH_KEY_SHARE = 4,      /* see keyed_flush_rows */
-    /* One step of clustering. The merge, and every scan meanwhile, holds a block of each segment. */
+    /* One step of clustering, which every scan meanwhile merges too. */
     CLUSTERING_ROWSETS_MAX = 256,
-    CLUSTERING_BYTES_MAX = 64 * 1024 * 1024,
-    DECODED_EXPANSION = 4, /* estimated size of a decoded block: this many times its length... */
-    DECODED_ROW_BYTES = 16 /* ...and this much per row */
+    CLUSTERING_BYTES_MAX = 64 * 1024 * 1024
 };
 
 struct cost {
-    uint64_t rows, bytes, memory;
+    uint64_t rows, bytes;
     bool lookups; /* of previous images, as some rowset has rules */
 };
 
 static struct cost add_cost(struct cost a, struct cost b)
 {
-    return (struct cost){a.rows + b.rows, a.bytes + b.bytes, a.memory + b.memory,
-                         a.lookups || b.lookups};
+    return (struct cost){a.rows + b.rows, a.bytes + b.bytes, a.lookups || b.lookups};
 }
 
-static bool fits(struct cost cost, uint64_t memory_max)
+static bool fits(struct cost cost, uint64_t bytes_max)
 {
-    return cost.rows <= WORK_ROWS_MAX && cost.bytes <= WORK_BYTES_MAX && cost.memory <= memory_max;
+    return cost.rows <= WORK_ROWS_MAX && cost.bytes <= bytes_max;
+}
+
+/* Whether to repeat a step with half of the `count` inputs that it took; two are the least that make progress. */
+static bool needs_fewer_inputs(struct compaction *work, int err, uint32_t *count)
+{
+    if (err != TG_NOMEM || *count <= 2)
+        return false;
+    *count = MAX(*count / 2, 2);
+    work->msg = (struct tg_errmsg){0};
+    return true;
 }
 
 struct inputs {
@@ -244,15 +251,8 @@ static int measure_version(struct compaction *work, struct version_view rowsets,
         cost->rows += meta->rows;
         cost->bytes += rowset_own_bytes(meta);
         cost->lookups = cost->lookups || meta->rules.len > 0;
-        for (uint32_t j = 0; j < meta->block_count; j++) {
-            const struct rowset_block_ref *block = &meta->blocks[j];
-
-            if (j == 0 || block->segment != block[-1].segment)
-                cost->memory +=
-                    (uint64_t)block->len * DECODED_EXPANSION + block->rows * DECODED_ROW_BYTES;
-        }
         *keyed = meta->key_model != KEY_DUPLICATE;
-        *bulk = *bulk || (*keyed ? !fits(*cost, work->flush_memory) : rowset_is_bulk(meta));
+        *bulk = *bulk || (*keyed ? !fits(*cost, work->flush_bytes) : rowset_is_bulk(meta));
         bool intact = digest_equal(&meta->digest, &rowsets.rowsets[i].digest);
         rowset_reader_close(&reader);
         if (!intact)
@@ -317,7 +317,7 @@ static int take_versions(struct compaction *work, struct version_view rowsets, u
         if (at > 0 && edit->keyed && inputs->cost.rows + cost.rows > keyed_rows_max)
             break;
         if (at > 0 && (edit->keyed || !bulk) &&
-            !fits(add_cost(inputs->cost, cost), work->flush_memory))
+            !fits(add_cost(inputs->cost, cost), work->flush_bytes))
             break;
         bulk = bulk && !cost.lookups; /* whatever is flushed consists of complete images */
         edit->run.bulk = bulk && edit->keyed;
@@ -376,6 +376,7 @@ static int add_previous_images(struct compaction *work, struct inputs *inputs)
 struct flush {
     struct manifest_edit edit;
     struct buf spans, deferred; /* to which the edit refers */
+    uint32_t rowsets;           /* of the tail that it takes */
 };
 
 /* Copies nothing, so that the versions after a restore do not wait for a merge as large as the tablet. */
@@ -417,6 +418,7 @@ static int build_flush(struct compaction *work, uint32_t rowsets_max, bool recla
                                    .flushed = version_map_floor(&state->map, MIN(limit, era_end))};
     int err = take_versions(work, version_view_between(tail, 0, top), rowsets_max, edit, &inputs,
                             &flush->spans);
+    flush->rowsets = version_view_between(tail, 0, edit->run.last).count;
     if (err == 0 && inputs.cost.lookups && !edit->run.base)
         err = add_previous_images(work, &inputs);
     bool part_failed = false;
@@ -444,6 +446,20 @@ static void close_flush(struct flush *flush)
     buf_close(&flush->deferred);
 }
 
+static int build_fitting_flush(struct compaction *work, uint32_t rowsets_max, bool reclaims,
+                               struct flush *flush)
+{
+    for (;;) {
+        const int err = build_flush(work, rowsets_max, reclaims, flush);
+
+        rowsets_max = MIN(rowsets_max, flush->rowsets);
+        if (!needs_fewer_inputs(work, err, &rowsets_max))
+            return err;
+        close_flush(flush);
+        *flush = (struct flush){0};
+    }
+}
+
 /* On a full disk, takes as much as fits. Trimming it makes room for more. */
 static int flush_expired(struct compaction *work)
 {
@@ -452,7 +468,7 @@ static int flush_expired(struct compaction *work)
     for (uint32_t max = KNOB(FLUSH_ROWSETS_MAX); err == TG_NOSPACE && max > 0; max /= 2) {
         struct flush flush = {0};
 
-        err = build_flush(work, max, true, &flush);
+        err = build_fitting_flush(work, max, true, &flush);
         if (err == 0)
             err = tablet_set_commit(work->options->tablets, &work->state, &flush.edit);
         close_flush(&flush);
@@ -467,7 +483,7 @@ void compaction_prepare_flush(struct compaction *work)
     work->err = changelog_load_tail(&work->state, work->state.visible, KNOB(FLUSH_ROWSETS_MAX));
     if (work->err == 0)
         work->err = compaction_tail_has(&work->state, UINT64_MAX)
-                        ? build_flush(work, KNOB(FLUSH_ROWSETS_MAX), false, work->prepared)
+                        ? build_fitting_flush(work, KNOB(FLUSH_ROWSETS_MAX), false, work->prepared)
                         : TG_STALE;
 }
 
@@ -694,10 +710,11 @@ int compaction_adopt(struct compaction *work, const struct retention *offered, v
 /* ---- clustering ---- */
 
 /* The last version of a step that starts above `after`; UINT64_MAX if it can take them all. */
-static version_t clustering_step_end(const struct tablet_state *state, version_t after)
+static version_t clustering_step_end(const struct tablet_state *state, version_t after,
+                                     uint32_t rowsets_max)
 {
     struct version_view view = rowsets_between(state, after, UINT64_MAX);
-    uint32_t count = MIN(view.count, CLUSTERING_ROWSETS_MAX);
+    uint32_t count = MIN(view.count, rowsets_max);
 
     while (count > 1 && version_map_bytes(&state->map, after, view.rowsets[count - 1].version) >
                             CLUSTERING_BYTES_MAX)
@@ -714,7 +731,8 @@ void compaction_report_clustering(const struct tablet_state *state, struct repli
 
     report->clustered = manifest->clustered;
     report->clustering_limit =
-        busy ? 0 : clustering_step_end(state, MAX(done, manifest->clustered));
+        busy ? 0
+             : clustering_step_end(state, MAX(done, manifest->clustered), CLUSTERING_ROWSETS_MAX);
     report->bulk_versions = 0;
     for (uint32_t i = 0; i < manifest->span_count; i++)
         report->bulk_versions += version_map_count(&state->map, manifest->spans[i].last) -
@@ -813,8 +831,9 @@ static int add_heir(struct compaction *work, version_t until, struct inputs *inp
     return 0;
 }
 
-/* Copies the oldest bulk versions into a run. No other merge of the tablet is running. */
-static int cluster(struct compaction *work)
+/* Copies the oldest bulk versions into a run. Takes up to *rowsets of the changelog's rowsets, and lowers that to
+ * the number taken. No other merge of the tablet is running. */
+static int cluster(struct compaction *work, uint32_t *rowsets)
 {
     const struct manifest *manifest = work->state.manifest;
     TG_CHECK(!manifest->keyed && manifest->span_count > 0);
@@ -823,7 +842,7 @@ static int cluster(struct compaction *work)
     struct run_group group = runs > 0 ? manifest_group(manifest, runs - 1) : (struct run_group){0};
     version_t end =
         group.end < manifest->run_count ? manifest->runs[group.end].first - 1 : manifest->flushed;
-    version_t step_end = clustering_step_end(&work->state, manifest->spans[0].after);
+    version_t step_end = clustering_step_end(&work->state, manifest->spans[0].after, *rowsets);
     version_t until = MIN(MIN(end, step_end), manifest->clustered);
     struct manifest_edit edit = {0};
     struct inputs inputs = {.list = BUF_INIT};
@@ -838,6 +857,7 @@ static int cluster(struct compaction *work)
     }
     struct run_build build = describe_build(work, &inputs, UINT64_MAX);
 
+    *rowsets = MIN(*rowsets, rowsets_between(&work->state, manifest->spans[0].after, until).count);
     build.splits = true;
     build.part_failed = &part_failed;
     if (err == 0 && last != NULL && last->last > edit.run.last && last->newest.id != 0)
@@ -857,5 +877,12 @@ int compaction_merge(struct compaction *work, struct merge_plan plan)
 {
     if (plan.may_freeze)
         return merge_or_freeze(work, plan);
-    return plan.clusters ? cluster(work) : merge_runs(work, plan);
+    uint32_t count = plan.clusters ? CLUSTERING_ROWSETS_MAX : plan.count;
+    int err;
+
+    do {
+        plan.count = count;
+        err = plan.clusters ? cluster(work, &count) : merge_runs(work, plan);
+    } while (needs_fewer_inputs(work, err, &count));
+    return err;
 }

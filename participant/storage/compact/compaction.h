@@ -30,7 +30,7 @@ uint32_t compaction_backlog_mib(const struct tablet_state *state);
 struct compaction {
     const struct compactor_options *options;
     const atomic_bool *stop;
-    uint64_t flush_memory;     /* limit on the estimated bytes of a flush's input blocks */
+    uint64_t flush_bytes;      /* limit on the input of a flush; a larger keyed version is bulk */
     uint64_t flush_rows;       /* limit on a keyed flush, unless the tablet has many more keys */
     struct flush_batch *batch; /* for flushes of small rowsets; may be NULL */
     struct tablet_state state;
@@ -42,7 +42,8 @@ struct compaction {
     struct tg_errmsg msg;
 };
 
-/* Both block, and change nothing on failure, except that corrupt inputs are scheduled for repair.
+/* Both block, and change nothing on failure, except that corrupt inputs are scheduled for repair. A step that runs
+ * out of memory is repeated with half as many inputs, so it may do only a part of its work.
  * Errors: TG_STALE (versions or runs were removed meanwhile), TG_CANCELED, TG_NOSPACE and those of
  * reading. A flush of an empty tail is stale too. */
 int compaction_flush(struct compaction *work);

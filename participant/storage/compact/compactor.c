@@ -47,7 +47,6 @@
 enum {
     POLL_MS = 50,     /* also batches the flushes of a very busy tablet */
     FORGET_MS = 5000, /* between searches for dropped tablets */
-    FLUSH_MEMORY_BYTES = 64 * 1024 * 1024,
     FLUSH_ROWS = 64 * 1024,
     PENDING_MS = 200,     /* between visits while a step is held up */
     IDLE_GAPS = 10,       /* a tablet is idle after this many of its usual gaps between loads... */
@@ -240,7 +239,7 @@ static struct compaction begin_work(struct compactor *c, tablet_id tablet)
 {
     struct compaction work = {.options = &c->options,
                               .stop = &c->stop,
-                              .flush_memory = FLUSH_MEMORY_BYTES,
+                              .flush_bytes = WORK_BYTES_MAX,
                               .flush_rows = FLUSH_ROWS};
 
     tablet_set_state(c->options.tablets, tablet, &work.state);

@@ -45,7 +45,7 @@ struct row {
 struct replica {
     struct test_dir dir;
     bool down; /* misses loads */
-    uint64_t flush_memory, flush_rows;
+    uint64_t flush_bytes, flush_rows;
     size_t batch_bytes; /* a flush of more uses a merge cursor */
     struct compactor_options options;
 };
@@ -111,7 +111,7 @@ static inline void open_world(bool unique, bool text_keys, uint64_t seed)
                                                                .block_rows = i == 0 ? 3 : 600,
                                                                .history_rows = 8,
                                                                .idle_ms = 20};
-        world.replicas[i].flush_memory = world.replicas[i].flush_rows = UINT64_MAX;
+        world.replicas[i].flush_bytes = world.replicas[i].flush_rows = UINT64_MAX;
         world.replicas[i].batch_bytes = i == 0 ? FLUSH_BATCH_BYTES : 1000;
         test_dir_make(&world.replicas[i].dir);
         restart(&world.replicas[i]);
@@ -298,12 +298,12 @@ static inline struct compaction begin_work(struct replica *r)
 {
     struct compaction work = {.options = &r->options,
                               .stop = &stop,
-                              .flush_memory = r->flush_memory,
+                              .flush_bytes = r->flush_bytes,
                               .flush_rows = r->flush_rows};
 
     tablet_set_state(r->options.tablets, TABLET, &work.state);
     if (changelog_tail_is_packed(&work.state))
-        work.flush_memory = UINT64_MAX; /* under the real limit, no packed version is bulk */
+        work.flush_bytes = UINT64_MAX; /* under the real limit, no packed version is bulk */
     return work;
 }
 
@@ -693,12 +693,12 @@ static inline void expire_at_random(void)
     expire(horizon, below(2) == 0 ? old + below(horizon - old) : 0);
 }
 
-/* Both limits split flushes. Little memory also leaves some UNIQUE versions uncopied. */
+/* Both limits split flushes. Few bytes also leave some UNIQUE versions uncopied. */
 static inline void limit_flushes_at_random(struct replica *r)
 {
     uint32_t choice = below(4);
 
-    r->flush_memory = choice == 0 ? 1500 : UINT64_MAX;
+    r->flush_bytes = choice == 0 ? 400 : UINT64_MAX;
     r->flush_rows = choice == 1 ? KEYS : UINT64_MAX;
 }
 

@@ -79,7 +79,7 @@ static void test_gets_across_all_kinds_of_input(void **state)
             add_row(k, below(5) == 0);
         stage(count, count);
         publish(false, true);
-        first->flush_memory = version == 4 ? 1500 : UINT64_MAX;
+        first->flush_bytes = version == 4 ? 400 : UINT64_MAX;
         if (version >= 3 && version <= 5)
             assert_int_equal(flush(first), 0);
     }
@@ -782,7 +782,7 @@ static void test_orders(void **state)
 
     (void)state;
     open_world(true, false, 1);
-    first->flush_memory = 1500;
+    first->flush_bytes = 400;
     for (int i = 0; i < 2; i++) {
         load_keys(200);
         assert_int_equal(flush(first), 0);

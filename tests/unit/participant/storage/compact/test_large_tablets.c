@@ -115,9 +115,9 @@ static void test_tombstones_outlive_the_rows_of_earlier_runs(void **state)
     for (int bulk = 0; bulk < 2; bulk++) {
         open_world(true, false, 1);
         world.replicas[1].down = true;
-        first->flush_memory = bulk ? 1 : UINT64_MAX;
+        first->flush_bytes = bulk ? 1 : UINT64_MAX;
         load_range(0, 60, false);
-        first->flush_memory = UINT64_MAX;
+        first->flush_bytes = UINT64_MAX;
         load_range(60, 30, false);
         load_range(40, 30, true);
         if (!bulk)

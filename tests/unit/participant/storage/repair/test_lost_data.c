@@ -86,7 +86,7 @@ static void test_only_declared_bulk_versions_are_discarded(void **state)
 
 static void load_and_flush(uint32_t keys, bool bulk)
 {
-    first->flush_memory = bulk ? 1 : UINT64_MAX;
+    first->flush_bytes = bulk ? 1 : UINT64_MAX;
     load_keys(keys);
     assert_int_equal(flush(first), 0);
 }
@@ -100,7 +100,7 @@ static void test_lost_block_of_keyed_bulk_version(void **state)
         load_and_flush(2500, true);
         while (world.version < 9)
             load_one((int32_t)world.version, true);
-        first->flush_memory = UINT64_MAX;
+        first->flush_bytes = UINT64_MAX;
         assert_int_equal(flush(first), 0);
         load_and_flush(2000, true);
         load_and_flush(701, false);

@@ -183,7 +183,7 @@ static void test_resumed_snapshot_has_all_bulk_versions(void **state)
     (void)state;
     open_world(true, false, 1);
     first->down = true;
-    third->flush_memory = 1;
+    third->flush_bytes = 1;
     load_keys(10);
     expire_all(1, 0);
     packs_left = 1;
