@@ -33,6 +33,15 @@ void vector_clear(struct vector *vector)
     vector->has_nulls = false;
 }
 
+void vector_recycle(struct vector *vector)
+{
+    enum { KEPT_BYTES = 32 * 1024, KEPT_RATIO = 8 };
+
+    if (vector->rows > 0 && vector->bytes_capacity > KEPT_BYTES + KEPT_RATIO * vector->bytes_len)
+        vector_close(vector);
+    vector_clear(vector);
+}
+
 static int grow_rows(struct vector *vector, uint64_t needed)
 {
     uint64_t capacity = vector->capacity == 0 ? VECTOR_ROWS_MIN : vector->capacity;

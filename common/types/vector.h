@@ -31,6 +31,9 @@ enum { VECTOR_ROWS_MAX = 16 * 1024 * 1024, VECTOR_BYTES_MAX = 1 << 30 };
 void vector_init(struct vector *vector, struct column_type type);
 void vector_close(struct vector *vector);
 void vector_clear(struct vector *vector); /* rows = 0; keeps the memory */
+/* Like vector_clear, but frees the space of long values if the rows needed little of it. Otherwise each column
+ * of a wide batch would keep the most that it ever held. */
+void vector_recycle(struct vector *vector);
 /* Reserves `rows` more rows and `bytes` more bytes. Returns 0, TG_NOMEM or TG_LIMIT. */
 int vector_reserve(struct vector *vector, uint32_t rows, size_t bytes);
 /* Enables the null array if it is not yet in use. Returns 0 or TG_NOMEM. */
@@ -66,6 +69,13 @@ static inline struct slice vector_bytes(const struct vector *vector, uint32_t ro
 {
     uint32_t begin = row == 0 ? 0 : vector->ends[row - 1];
     return slice_of(vector->bytes + begin, vector->ends[row] - begin);
+}
+/* The size of the values in rows [begin, begin+count); count is not 0. */
+static inline size_t vector_range_bytes(const struct vector *vector, uint32_t begin, uint32_t count)
+{
+    if (vector->width > 0)
+        return (size_t)vector->width * count;
+    return vector->ends[begin + count - 1] - (begin == 0 ? 0 : vector->ends[begin - 1]);
 }
 /* Nulls first, then by value. Vectors of the same type. */
 int vector_compare(const struct vector *a, uint32_t a_row, const struct vector *b, uint32_t b_row);

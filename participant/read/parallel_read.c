@@ -2,10 +2,13 @@
 /* Each thread takes the next unread tablet. The first error ends them all. */
 #include "participant/read/parallel_read.h"
 
+#include <sys/param.h>
+
 #include "common/base/check.h"
 #include "common/base/completion.h"
 #include "common/base/knob.h"
 #include "common/base/thread_pool.h"
+#include "participant/storage/rowset/rowset_writer.h"
 
 enum { THREADS_MAX = 8, SMALL_READ_ROWS = 32768 };
 
@@ -31,6 +34,16 @@ struct parallel_read {
     struct tg_errmsg *msg;
 };
 
+/* As many as fit in half of the budget, if each needs what the running ones have, and at least a block. */
+static uint64_t workers_max(const struct parallel_read *p)
+{
+    struct memory_account *account = memory_account_current();
+    const uint64_t each =
+        MAX(memory_account_used(account) / p->worker_count, ROWSET_WRITER_BLOCK_BYTES);
+
+    return MIN(memory_account_limit(account) / 2 / each, THREADS_MAX);
+}
+
 static void start_helpers(const struct worker *w)
 {
     struct parallel_read *p = w->shared;
@@ -38,7 +51,8 @@ static void start_helpers(const struct worker *w)
     if (w != p->workers || p->context->helpers == NULL ||
         (w->rows < KNOB(SMALL_READ_ROWS) && w->stats.rows_examined < KNOB(SMALL_READ_ROWS)))
         return;
-    while (p->worker_count < THREADS_MAX && p->worker_count < p->read->tablet_count &&
+    const uint64_t count = MIN(workers_max(p), p->read->tablet_count);
+    while (p->worker_count < count &&
            thread_pool_try_run(p->context->helpers, &p->workers[p->worker_count].work) == 0)
         p->worker_count++;
 }

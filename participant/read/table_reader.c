@@ -13,6 +13,7 @@
 #include "common/types/type_reshape.h"
 #include "participant/read/tablet_source.h"
 #include "participant/storage/block/rowset_block.h"
+#include "participant/storage/rowset/merge_cursor.h"
 
 enum {
     READ_SMALL_BYTES = 1024 * 1024,
@@ -160,6 +161,16 @@ static bool has_versions(const struct reader *r)
     return r->read->mode == READ_TABLET_CHANGES || r->read->with_versions;
 }
 
+/* A cursor holds decoded blocks, so a merge of many tablets cannot always keep all of them. */
+static bool may_keep_cursor(const struct reader *r)
+{
+    struct memory_account *account = memory_account_current();
+
+    return r->open_count == 0 ||
+           (r->open_count < OPEN_INPUTS_MAX &&
+            memory_account_used(account) <= memory_account_limit(account) / 2);
+}
+
 static int refill(struct reader *r, struct input *input, uint32_t max, struct tg_errmsg *msg)
 {
     input->row = 0;
@@ -171,7 +182,7 @@ static int refill(struct reader *r, struct input *input, uint32_t max, struct tg
                                  has_versions(r) ? &input->vectors[r->columns.count] : NULL,
                                  &input->rows, msg);
     r->open_count -= input->open;
-    input->open = !input->source.done && !may_wait && r->open_count < OPEN_INPUTS_MAX;
+    input->open = !input->source.done && !may_wait && may_keep_cursor(r);
     r->open_count += input->open;
     if (!input->open)
         tablet_source_suspend(&input->source);
@@ -312,10 +323,13 @@ static int advance_merge(struct reader *r, uint32_t batch, struct tg_errmsg *msg
 
     if (err != 0)
         return err;
-    if (input->rows == 0)
+    if (input->rows == 0) {
+        close_vectors(input->vectors, &r->columns);
+        input->vectors = NULL;
         r->heap[0] = r->heap[--r->heap_count];
-    else
+    } else {
         input->lead = lead_of(r, input);
+    }
     sift_down(r, 0);
     return 0;
 }
@@ -396,8 +410,9 @@ static int merge_batch(struct reader *r, uint32_t max, uint32_t *rows, struct tg
     int err = r->merged == NULL ? start_merge(r, batch, msg) : 0;
     struct vector *out = r->merged;
     for (uint32_t c = 0; c <= r->columns.count && err == 0; c++)
-        vector_clear(&out[c]);
-    while (err == 0 && count < max && r->heap_count > 0 && bytes < TABLE_READER_ORDERED_BYTES) {
+        vector_recycle(&out[c]);
+    const uint64_t bytes_max = merge_batch_bytes(0);
+    while (err == 0 && count < max && r->heap_count > 0 && bytes < bytes_max) {
         const struct input *input = r->heap[0];
 
         TG_CHECK(input->row < input->rows);

@@ -22,8 +22,7 @@
 enum {
     TABLE_READER_PEER_MS = 10000, /* timeout for one block from a peer, before failing over */
     TABLE_READER_BIND_MS = 12000, /* waiting for a bind; outlasts a publish request that hangs */
-    TABLE_READER_ORDERED_ROWS = 65536,           /* merge read-ahead, over all tablets */
-    TABLE_READER_ORDERED_BYTES = 8 * 1024 * 1024 /* approximate limit on a merged batch */
+    TABLE_READER_ORDERED_ROWS = 65536 /* merge read-ahead, over all tablets */
 };
 
 struct table_reader_context {

@@ -310,7 +310,7 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
 static void clear(struct tablet_source *source, struct vector *out, struct vector *versions)
 {
     for (uint32_t i = 0; i < source->message.column_count; i++)
-        vector_clear(&out[i]);
+        vector_recycle(&out[i]);
     if (versions != NULL)
         vector_clear(versions);
 }

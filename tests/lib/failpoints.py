@@ -32,12 +32,13 @@ POINTS = {
 EXPORT_POINTS = [
     f"export.{step}" for step in ("loaded", "written", "committed", "confirmed", "hinted")
 ]
-# Points at which tests only hold a thread or plant a crash; see Node.hold in tide.py.
+# Points at which tests only hold a thread or plant a fault; see Node.hold in tide.py.
 HOLD_POINTS = [
     "clone.staged_before_copy",
     "clone.staged_after_copy",
     "recv.buffer_charged",
     "clone.before_read",
+    "compact.before_build",
     "compact.before_flush",
     "gc.tablet_extents_deleted",
     "hold.before_expiry",

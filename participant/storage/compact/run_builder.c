@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/failpoint.h"
 #include "common/base/memory_account.h"
 #include "common/catalog/row_key.h"
 #include "participant/storage/compact/block_copies.h"
@@ -236,7 +237,7 @@ static int write_block(struct builder *b, struct part_writer *w)
     if (err == 0)
         err = store_pending(b, w, w->block.vectors);
     for (uint32_t i = 0; i < w->column_count; i++)
-        vector_clear(&w->block.vectors[i]);
+        vector_recycle(&w->block.vectors[i]);
     return err;
 }
 
@@ -261,18 +262,27 @@ uint64_t run_block_bytes(uint64_t planned, uint32_t written)
     return bytes;
 }
 
+/* Halves `count` until so many selected rows, and the batch's rows between them, are a quarter of a block. */
+static uint32_t limit_step(const struct builder *b, const struct part_writer *w, uint32_t at,
+                           uint32_t count)
+{
+    const uint32_t *rows = w->selected + at;
+
+    while (count > 1 &&
+           block_decoded_bytes(b->batch.columns, b->stored, rows[0],
+                               rows[count - 1] - rows[0] + 1) > BLOCK_DECODED_BYTES / 4)
+        count /= 2;
+    return count;
+}
+
 static int append_selected(struct builder *b, struct part_writer *w)
 {
-    /* Copy about a quarter of the byte limit at a time. */
-    size_t step = 1 + (size_t)b->batch.vectors[0].rows * (BLOCK_DECODED_BYTES / 4) /
-                          (1 + decoded_bytes(&b->batch, w->column_count));
     int err = 0;
 
     for (uint32_t at = 0, count; at < w->selected_count && err == 0; at += count) {
         uint32_t space = b->block_rows - w->block.vectors[0].rows;
 
-        count = w->selected_count - at < space ? w->selected_count - at : space;
-        count = count < step ? count : (uint32_t)step;
+        count = limit_step(b, w, at, MIN(w->selected_count - at, space));
         const bool adjacent = w->selected[at + count - 1] - w->selected[at] == count - 1;
         for (uint32_t i = 0; i < w->column_count && err == 0; i++) {
             const struct vector *from = b->batch.columns[i];
@@ -368,10 +378,10 @@ static int consume_batch(struct builder *b, bool write, bool at_end, struct tg_e
     for (uint32_t i = 0; i < columns && err == 0; i++) {
         struct vector *carry = &b->carry.vectors[i];
 
-        vector_clear(carry);
+        vector_recycle(carry);
         if (!at_end)
             err = vector_append_row(carry, &b->batch.vectors[i], count);
-        vector_clear(&b->batch.vectors[i]);
+        vector_recycle(&b->batch.vectors[i]);
         if (err == 0 && !at_end)
             err = vector_append_row(&b->batch.vectors[i], carry, 0);
     }
@@ -558,6 +568,8 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
     b->run = &edit->run;
     int err =
         run_store_check_space(build->store, build->bytes - build->garbage_bytes, write_flags(b));
+    if (err == 0)
+        err = FAILPOINT_ERROR("compact.before_build", TG_NOMEM);
     if (err == 0)
         err = find_columns(b, msg);
     if (err == 0 && b->schema.column_count == 0)

@@ -20,9 +20,9 @@
 #include "sql/expr/sql_parse.h"
 
 enum {
-    CALL_ROWS = 128 * 1024, /* a call returns once it has examined as many rows or bytes */
-    CALL_BYTES = MERGE_BATCH_BYTES,
-    JUMP_ROWS = 64,    /* merged after each jump */
+    CALL_ROWS = 128 * 1024, /* a call returns once it has examined as many rows or bytes... */
+    CALL_BYTES = MERGE_BATCH_BYTES, /* ...or has found the bytes of a batch */
+    JUMP_ROWS = 64,                 /* merged after each jump */
     DENSE_JUMPS = 1024 /* after as many, indexes that skip under half of the blocks are abandoned */
 };
 
@@ -304,21 +304,26 @@ int tablet_scan_next(struct tablet_scan *s, uint32_t max, struct vector *out,
         return err;
     }
     for (uint32_t i = 0; i < s->request.column_count; i++)
-        vector_clear(&out[i]);
+        vector_recycle(&out[i]);
     if (versions != NULL)
         vector_clear(versions);
     s->call_rows = s->call_bytes = 0;
+    const uint64_t bytes_max = merge_batch_bytes(0);
+    uint64_t bytes = 0;
     for (*rows = 0; err == 0 && *rows < max;) {
         uint32_t count = MIN(m->selected_count - m->taken, max - *rows);
 
-        if (count == 0 && (s->at_end || must_return(s)))
+        if (count == 0 && (s->at_end || must_return(s) || bytes >= bytes_max))
             break;
         if (count == 0) {
             err = read_matches(s, max, versions != NULL, msg);
             continue;
         }
-        for (uint32_t i = 0; i < s->request.column_count && err == 0; i++)
+        bytes = 0;
+        for (uint32_t i = 0; i < s->request.column_count && err == 0; i++) {
             err = vector_gather(&out[i], &m->vectors[i], m->selected + m->taken, count);
+            bytes += out[i].bytes_len;
+        }
         if (versions != NULL && err == 0)
             err = vector_gather(versions, &m->vectors[m->column_count], m->selected + m->taken,
                                 count);

@@ -111,7 +111,7 @@ static int apply_value(struct vector *value, bool has_previous, const struct loa
             return has_sum && exceeds(value, loaded->type) ? add_exactly(value, true, loaded)
                                                            : add(value, has_sum, loaded);
     }
-    vector_clear(value);
+    vector_recycle(value);
     return vector_append_row(value, loaded->vector, loaded->row);
 }
 

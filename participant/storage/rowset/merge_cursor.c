@@ -12,6 +12,7 @@
 #include "participant/storage/rowset/merge_cursor.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
@@ -61,47 +62,9 @@ static int add_span(struct merge_cursor *c, uint32_t run, uint32_t row, uint32_t
     return 0;
 }
 
-/* Returns how many of `count` rows fit in the batch; an empty batch takes at least one. Narrow rows
- * are counted at their average size, since a whole block of them is small. */
-static uint32_t fit(struct merge_cursor *c, const struct run_cursor *r, uint32_t count)
-{
-    enum { NARROW_ROW_BYTES = 512 };
-    uint32_t n = 0;
-
-    if (r->row_bytes <= NARROW_ROW_BYTES) {
-        c->batch_bytes += (uint64_t)r->row_bytes * count;
-        return count;
-    }
-    while (n < count && c->batch_bytes < MERGE_BATCH_BYTES) {
-        for (uint32_t i = 0; i < c->plan.column_count; i++)
-            c->batch_bytes +=
-                r->vectors[i].width > 0 || r->vectors[i].rows == 0
-                    ? r->vectors[i].width
-                    : sizeof(uint32_t) +
-                          vector_bytes(&r->vectors[i], run_cursor_at(r, i, r->row + n)).len;
-        n++;
-    }
-    return n;
-}
-
-/* Selects up to `count` rows of a run and advances past them. */
-static int take(struct merge_cursor *c, uint32_t run, uint32_t count, const struct batch *batch)
-{
-    struct run_cursor *r = &c->runs[run];
-    int err = run_cursor_fill(r, c->decoder, batch->msg);
-
-    if (err != 0)
-        return err;
-    count = fit(c, r, count);
-    err = add_span(c, run, r->row, count);
-    r->row += count;
-    *batch->rows += count;
-    return err;
-}
-
 static bool is_full(const struct merge_cursor *c, uint32_t max, uint32_t rows)
 {
-    return rows == max || c->batch_bytes >= MERGE_BATCH_BYTES;
+    return rows == max || c->batch_bytes >= c->batch_bytes_max;
 }
 
 /* Remembers the last selected row for merge_cursor_position. */
@@ -260,6 +223,43 @@ static int gather(struct merge_cursor *c, struct vector *out, struct vector *ver
     if (err == 0 && c->options.ordinals != NULL)
         err = gather_hidden(c, RUN_ORDINALS, rows, c->options.ordinals);
     c->span_count = 0;
+    return err;
+}
+
+/* Decodes the values of a run. If another run holds an oversized row, that is freed first. */
+static int fill(struct merge_cursor *c, struct run_cursor *run, const struct batch *batch)
+{
+    if (run->filled)
+        return 0;
+    int err = c->oversized != NULL ? gather(c, batch->out, batch->versions) : 0;
+
+    if (c->oversized != NULL)
+        run_cursor_unfill(c->oversized);
+    if (err == 0)
+        err = run_cursor_fill(run, c->decoder, batch->msg);
+    c->oversized = run->is_oversized ? run : NULL;
+    return err;
+}
+
+/* Selects up to `count` rows of a run, but at least one, and advances past them. The batch is not full. */
+static int take(struct merge_cursor *c, uint32_t run, uint32_t count, const struct batch *batch)
+{
+    struct run_cursor *r = &c->runs[run];
+    const uint64_t space = c->batch_bytes_max - c->batch_bytes;
+    int err = fill(c, r, batch);
+
+    if (err != 0)
+        return err;
+    count = MIN(count, r->rows - r->row);
+    uint64_t bytes = run_cursor_bytes(r, count);
+    if (bytes > space) {
+        count = run_cursor_fitting(r, count, space) + 1;
+        bytes = run_cursor_bytes(r, count);
+    }
+    c->batch_bytes += bytes;
+    err = add_span(c, run, r->row, count);
+    r->row += count;
+    *batch->rows += count;
     return err;
 }
 
@@ -534,7 +534,9 @@ static int take_ahead(struct merge_cursor *c, uint32_t count, const struct batch
     if (c->delete_sign < 0 || !r->has_deletes)
         err = take(c, top, count, batch);
     else
-        for (uint32_t i = 0; i < count && err == 0 && !is_full(c, batch->max, *batch->rows); i++) {
+        for (uint32_t i = 0;
+             i < count && r->row < r->rows && err == 0 && !is_full(c, batch->max, *batch->rows);
+             i++) {
             if (is_deleted(c, top, r->row))
                 r->row++;
             else
@@ -598,7 +600,7 @@ static bool has_image_key(const struct merge_cursor *c, uint32_t run)
 }
 
 /* Applies a run's current row to the image. Returns as apply_row does. */
-static int apply_run(struct merge_cursor *c, uint32_t run, struct tg_errmsg *msg)
+static int apply_run(struct merge_cursor *c, uint32_t run, const struct batch *batch)
 {
     struct run_cursor *r = &c->runs[run];
     const version_t unless_after = r->reader->meta->unless_after;
@@ -607,7 +609,7 @@ static int apply_run(struct merge_cursor *c, uint32_t run, struct tg_errmsg *msg
         r->row++;
         return 0;
     }
-    int err = run_cursor_fill(r, c->decoder, msg);
+    int err = fill(c, r, batch);
     if (err != 0)
         return err;
     struct slice rules = r->rules;
@@ -626,7 +628,7 @@ static int apply_run(struct merge_cursor *c, uint32_t run, struct tg_errmsg *msg
 }
 
 /* Starts the image of the top row's key, from the previous inputs if the row depends on them. */
-static int begin_image(struct merge_cursor *c, struct tg_errmsg *msg)
+static int begin_image(struct merge_cursor *c, const struct batch *batch)
 {
     const struct run_cursor *top = &c->runs[c->heap[0]];
     const struct vector *const *key = keys_of(c, c->heap[0], c->a_keys);
@@ -639,11 +641,11 @@ static int begin_image(struct merge_cursor *c, struct tg_errmsg *msg)
         struct run_cursor *r = &c->runs[i];
 
         result = run_cursor_skip_to(r, slice_of(c->image_key.data, c->image_key.len), &c->scratch,
-                                    c->decoder, msg);
+                                    c->decoder, batch->msg);
         if (result == 0 && r->loaded &&
             row_key_compare(key, top->row, keys_of(c, i, c->b_keys), r->row, c->plan.key_count) ==
                 0)
-            result = apply_run(c, i, msg);
+            result = apply_run(c, i, batch);
     }
     return result < 0 ? result : 0;
 }
@@ -670,10 +672,10 @@ static int take_image(struct merge_cursor *c, const struct batch *batch)
 /* Applies the top row, and takes the image that it produces. */
 static int take_next_image(struct merge_cursor *c, const struct batch *batch)
 {
-    int result = c->image.exists && has_image_key(c, c->heap[0]) ? 0 : begin_image(c, batch->msg);
+    int result = c->image.exists && has_image_key(c, c->heap[0]) ? 0 : begin_image(c, batch);
 
     if (result == 0)
-        result = apply_run(c, c->heap[0], batch->msg);
+        result = apply_run(c, c->heap[0], batch);
     if (result > 0)
         result = take_image(c, batch);
     else if (result == 0 && c->options.ignored != NULL)
@@ -685,14 +687,14 @@ static int take_next_image(struct merge_cursor *c, const struct batch *batch)
 static int take_last_image(struct merge_cursor *c, const struct batch *batch)
 {
     key_prefix prefix = c->prefixes[c->heap[0]];
-    int err = begin_image(c, batch->msg);
+    int err = begin_image(c, batch);
 
     while (err == 0 && c->heap_count > 0 && c->prefixes[c->heap[0]] <= prefix) {
         if (!c->runs[c->heap[0]].loaded)
             err = load_top(c, batch);
         else if (c->image.exists && !has_image_key(c, c->heap[0]))
             break;
-        else if ((err = apply_run(c, c->heap[0], batch->msg)) >= 0)
+        else if ((err = apply_run(c, c->heap[0], batch)) >= 0)
             err = settle_top(c, batch);
     }
     bool shows_deleted = c->options.include_deleted && c->image_version > c->options.deleted_after;

@@ -69,7 +69,11 @@ struct merge_options {
     struct merge_cursor *only_keys;
     bool raw; /* when merging without newest_wins: return rows as stored, not images */
     struct block_filter *filter; /* may be NULL */
+    uint32_t sibling_count;      /* other cursors whose batches the caller holds at the same time */
 };
+
+/* The size at which a batch ends: MERGE_BATCH_BYTES, or less if the thread's memory budget is small. */
+uint64_t merge_batch_bytes(uint32_t sibling_count);
 
 struct merge_cursor;
 

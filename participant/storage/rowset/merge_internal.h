@@ -51,7 +51,8 @@ struct merge_cursor {
     struct block_decoder *decoder;
     uint32_t span_count, span_capacity;
     struct merge_span *spans;
-    uint64_t batch_bytes; /* estimated size of the current batch */
+    uint64_t batch_bytes, batch_bytes_max; /* of the current batch, and where it ends */
+    struct run_cursor *oversized; /* the only run that may hold a row above its share, or NULL */
 
     /* Sequential mode uses only readers[0] and runs[0]. */
     uint32_t reader_count;

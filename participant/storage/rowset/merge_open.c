@@ -18,8 +18,9 @@ enum { POSITION_FIELDS = 3 };
 #define MERGE_META_BYTES_MAX ((uint64_t)1 << 30)
 enum { MERGE_READ_AHEAD_BYTES = 64 * 1024 * 1024 }; /* shared by the runs of one merge */
 /* A merge holds whole blocks up to this size or this fraction of its memory budget, whichever is
- * less, and as much again in excerpts. */
+ * less, and as much again in excerpts, or at most twice that fraction. */
 enum { MERGE_BLOCK_BYTES = 1024 * 1024 * 1024, MERGE_BUDGET_SHARE = 8 };
+enum { BATCH_COPIES = 4 }; /* on its way to the client; batches get that fraction too */
 enum { SMALL_ROWSET_BYTES = 16 * 1024, META_BYTES = 512, BLOCK_REF_BYTES = 192 };
 
 /* ---- columns ---- */
@@ -232,6 +233,7 @@ static int open_runs(struct merge_cursor *c, struct tg_errmsg *msg)
     const uint64_t limit = memory_account_limit(memory_account_current());
     c->plan.whole_bytes = MIN(limit / MERGE_BUDGET_SHARE, KNOB(MERGE_BLOCK_BYTES));
     c->plan.excerpt_bytes = 1 + c->plan.whole_bytes / MAX(total, 1);
+    c->plan.excerpt_bytes_max = 2 * (limit / MERGE_BUDGET_SHARE) / MAX(total, 1);
     c->runs = calloc((size_t)total + 1, sizeof *c->runs);
     c->prefixes = calloc((size_t)total + 1, sizeof *c->prefixes);
     c->heap = calloc((size_t)total + 1, sizeof *c->heap);
@@ -429,6 +431,13 @@ void merge_cursor_position(const struct merge_cursor *c, struct buf *out)
 
 /* ---- opening and closing ---- */
 
+uint64_t merge_batch_bytes(uint32_t sibling_count)
+{
+    const uint64_t all = memory_account_limit(memory_account_current()) / MERGE_BUDGET_SHARE;
+
+    return MIN(1 + all / MAX(1 + (uint64_t)sibling_count, BATCH_COPIES), MERGE_BATCH_BYTES);
+}
+
 static int allocate(struct merge_cursor *c, const struct merge_input *inputs, uint32_t input_count,
                     const struct merge_options *options)
 {
@@ -479,6 +488,7 @@ int merge_cursor_open(struct store *store, tablet_id tablet, const struct merge_
     c->store = store;
     c->tablet = tablet;
     c->options = *options;
+    c->batch_bytes_max = merge_batch_bytes(options->sibling_count);
     int err = allocate(c, inputs, input_count, options);
     if (err == 0)
         err = plan_columns(c, msg);

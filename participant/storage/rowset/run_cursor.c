@@ -7,7 +7,11 @@
  *
  * All segments of an unsorted load overlap, so a merge needs rows of each at once, and one block per
  * segment can exceed the node's memory. A cursor then keeps an excerpt: a copy of the block's next
- * rows. It reads the block again for each excerpt, which trades time for memory. */
+ * rows. It reads the block again for each excerpt, which trades time for memory.
+ *
+ * An excerpt ends by the real size of its values, since a few rows may have most of a block's bytes. If its
+ * first row alone is too large, it has only that row's key until the row is taken. So the memory of a merge
+ * depends neither on how the sizes are distributed nor on how well the rows compress. */
 #include "participant/storage/rowset/run_cursor.h"
 
 #include <stdlib.h>
@@ -21,8 +25,8 @@
 #include "common/types/type_widen.h"
 
 enum {
-    EXCERPTS_MAX = 64,                  /* per block; bounds the repeated reads */
-    EXCERPT_BYTES_MAX = 4 * 1024 * 1024 /* with more memory per segment, blocks are kept whole */
+    EXCERPTS_PER_BLOCK = 64, /* bounds the repeated reads, as far as memory allows */
+    VECTOR_BYTES_MIN = 1024  /* about what a vector allocates for its first row */
 };
 
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
@@ -56,8 +60,11 @@ void run_cursor_close(struct run_cursor *run)
         for (uint32_t i = 0; i < vector_count(run); i++)
             vector_close(&run->vectors[i]);
     free(run->vectors);
+    free(run->strings);
+    free(run->block_row_of);
     run->vectors = NULL;
-    run->loaded = false;
+    run->strings = run->block_row_of = NULL;
+    run->loaded = run->is_oversized = false;
     buf_close(&run->scratch);
 }
 
@@ -254,6 +261,14 @@ int run_cursor_copy(const struct run_cursor *run, uint32_t column, uint32_t row,
     return append_repeated(out, vector_is_null(from, 0) ? NULL : &value, count);
 }
 
+uint32_t run_cursor_fitting(const struct run_cursor *run, uint32_t count, uint64_t bytes)
+{
+    uint32_t fitting;
+
+    BINARY_SEARCH(fitting, count, run_cursor_bytes(run, fitting + 1) <= bytes);
+    return fitting;
+}
+
 int run_cursor_expand(struct run_cursor *run, size_t max_bytes)
 {
     size_t bytes = 0;
@@ -343,7 +358,7 @@ static int decode_column(struct run_cursor *run, uint32_t index, struct row_set 
     struct vector *vector = &run->vectors[index];
     int column = block_find(&run->bytes, wanted->id);
 
-    vector_clear(vector);
+    vector_recycle(vector);
     if (wanted->only_if_deletes && !run->has_deletes)
         return 0;
     const uint32_t copies = run_cursor_loads_first(run->plan, index) ? rows.count : 1;
@@ -401,8 +416,16 @@ static void make_vectors(struct run_cursor *run)
     if (run->vectors != NULL)
         return;
     run->vectors = tg_must_calloc(vector_count(run) + 1, sizeof *run->vectors);
-    for (uint32_t i = 0; i < run->plan->column_count; i++)
-        vector_init(&run->vectors[i], run->plan->columns[i].type);
+    run->strings = tg_must_calloc(run->plan->column_count + 1, sizeof *run->strings);
+    run->fixed_bytes = run->string_count = 0;
+    for (uint32_t i = 0; i < run->plan->column_count; i++) {
+        struct vector *vector = &run->vectors[i];
+
+        vector_init(vector, run->plan->columns[i].type);
+        run->fixed_bytes += vector->width > 0 ? vector->width : (uint32_t)sizeof *vector->ends;
+        if (vector->width == 0)
+            run->strings[run->string_count++] = i;
+    }
     run->hidden = run->vectors + run->plan->column_count;
     for (uint32_t i = run->plan->column_count; i < vector_count(run); i++)
         vector_init(&run->vectors[i], (struct column_type){.kind = TYPE_BIGINT});
@@ -411,16 +434,8 @@ static void make_vectors(struct run_cursor *run)
 static int fill(struct run_cursor *run, struct row_set rows, struct block_decoder *decoder,
                 struct tg_errmsg *msg)
 {
-    uint64_t bytes = 0;
     int err = decode(run, false, rows, decoder, msg);
 
-    for (uint32_t i = 0; i < run->plan->column_count && err == 0; i++) {
-        const struct vector *v = &run->vectors[i];
-        bytes += v->rows == 0   ? 0
-                 : v->width > 0 ? v->width
-                                : sizeof *v->ends + v->bytes_len / v->rows;
-    }
-    run->row_bytes = (uint32_t)bytes;
     run->filled_from = rows.begin;
     run->filled = err == 0;
     return wrap_error(run, err, msg);
@@ -552,7 +567,6 @@ static int keep_visible(struct run_cursor *run, struct block_decoder *decoder,
         !version_list_overlaps(run->plan->hidden, (version_t)oldest.i64, (version_t)newest.i64))
         return 0;
     uint32_t *rows = malloc(2 * (size_t)(run->rows - run->row) * sizeof *rows);
-    int err = 0;
 
     if (rows == NULL)
         return TG_NOMEM;
@@ -561,25 +575,65 @@ static int keep_visible(struct run_cursor *run, struct block_decoder *decoder,
         count = remove_hidden(run, rows, count);
     run->row = count > 0 ? rows[0] : run->rows;
     run->rows = count > 0 ? rows[count - 1] + 1 : run->rows;
-    if (count < run->rows - run->row) {
-        err = fill(run, (struct row_set){.count = count, .list = rows}, decoder, msg);
-        if (err == 0)
-            err = keep_rows(run, rows, count);
+    if (count == run->rows - run->row) {
+        free(rows);
+        return 0;
     }
-    free(rows);
-    return err;
+    run->block_row_of = rows;
+    const int err = fill(run, (struct row_set){.count = count, .list = rows}, decoder, msg);
+    return err != 0 ? err : keep_rows(run, rows, count);
 }
 
 /* ---- excerpts ---- */
 
-/* Ends the loaded rows where an excerpt is full, by the row size of the last fill. */
-static void end_excerpt(struct run_cursor *run)
+static uint32_t block_row(const struct run_cursor *run, uint32_t row)
 {
-    const uint64_t count = MAX(run->plan->excerpt_bytes / MAX(run->row_bytes, 1),
-                               howmany(block_rows(run), EXCERPTS_MAX));
+    return run->block_row_of != NULL ? run->block_row_of[row] : row;
+}
 
-    if (count < run->rows - run->row)
-        run->rows = run->excerpt_next = run->row + (uint32_t)count;
+static uint64_t held_bytes(const struct run_cursor *run)
+{
+    uint64_t bytes = run->bytes.len;
+
+    for (uint32_t i = 0; i < vector_count(run); i++)
+        bytes += vector_memory(&run->vectors[i]);
+    return bytes;
+}
+
+/* Whether the run has a whole block, although memory is short. */
+static bool needs_excerpt(const struct run_cursor *run)
+{
+    const struct run_plan *plan = run->plan;
+
+    if (plan->excerpt_bytes == 0 || run->bytes.data == NULL)
+        return false;
+    return MAX(memory_account_used(memory_account_current()), held_bytes(run)) > plan->whole_bytes;
+}
+
+/* Leaves at most `count` of the loaded rows, which is not 0. The next excerpt has the others. */
+static void end_excerpt(struct run_cursor *run, uint64_t count)
+{
+    if (count >= run->rows - run->row)
+        return;
+    run->rows = run->row + (uint32_t)count;
+    run->excerpt_next = block_row(run, run->rows);
+}
+
+static uint32_t excerpt_rows_wanted(const struct run_cursor *run)
+{
+    return howmany(block_rows(run), EXCERPTS_PER_BLOCK);
+}
+
+/* How many of the filled rows an excerpt can hold. That may be none. */
+static uint32_t excerpt_rows(const struct run_cursor *run)
+{
+    const struct run_plan *plan = run->plan;
+    const uint64_t overhead = (uint64_t)(plan->column_count - plan->key_count) * VECTOR_BYTES_MIN;
+    const uint64_t bytes_max = plan->excerpt_bytes_max - MIN(plan->excerpt_bytes_max, overhead);
+    const uint32_t left = run->rows - run->row;
+    const uint32_t usual = run_cursor_fitting(run, left, plan->excerpt_bytes);
+
+    return run_cursor_fitting(run, MIN(left, MAX(usual, excerpt_rows_wanted(run))), bytes_max);
 }
 
 /* Frees the encoded block except for its directory, which run_cursor_stored_type reads. */
@@ -597,58 +651,82 @@ static int keep_directory(struct run_cursor *run)
     return copy.err;
 }
 
+/* Replaces the vectors by copies of the loaded rows, which frees what the other rows took. */
 static int copy_excerpt(struct run_cursor *run)
 {
     const uint32_t count = run->rows - run->row;
     int err = keep_directory(run);
 
-    TG_CHECK(run->excerpt_begin == 0);
-    for (uint32_t i = 0; i < run->plan->column_count && err == 0; i++) {
+    for (uint32_t i = 0; i < vector_count(run) && err == 0; i++) {
         struct vector *all = &run->vectors[i], kept;
 
-        if (all->rows <= 1) /* not decoded, or one value for all rows */
-            continue;
         vector_init(&kept, all->type);
-        if (count > 0)
-            err = run_cursor_copy(run, i, run->row, count, &kept);
+        if (count > 0 && all->rows == 1) /* perhaps one value for all rows */
+            err = vector_append_row(&kept, all, 0);
+        else if (count > 0 && all->rows > 1)
+            err = i < run->plan->column_count
+                      ? run_cursor_copy(run, i, run->row, count, &kept)
+                      : vector_append_range(&kept, all, run->row - run->hidden_from, count);
         vector_close(all);
         *all = kept;
     }
-    run->excerpt_begin = run->row;
-    run->row = run->filled_from = 0;
+    run->excerpt_begin = count > 0 ? block_row(run, run->row) : 0;
+    free(run->block_row_of);
+    run->block_row_of = NULL;
+    run->row = run->filled_from = run->hidden_from = 0;
     run->rows = count;
     return err;
 }
 
-/* Replaces a block that was just loaded with an excerpt, if memory is short. */
-static int limit_memory(struct run_cursor *run, struct block_decoder *decoder,
-                        struct tg_errmsg *msg)
+/* Replaces a block whose remaining rows are filled with an excerpt, unless it is small enough. */
+static int make_excerpt(struct run_cursor *run)
 {
-    const struct run_plan *plan = run->plan;
+    const uint32_t left = run->rows - run->row;
 
-    if (run->is_part || plan->excerpt_bytes == 0 || plan->excerpt_bytes > EXCERPT_BYTES_MAX)
+    if (held_bytes(run) <= run->plan->excerpt_bytes)
         return 0;
-    const bool is_short =
-        memory_account_used(memory_account_current()) + run->bytes.len > plan->whole_bytes;
+    if (left > 0) {
+        const uint32_t count = excerpt_rows(run);
 
-    if (is_short)
-        end_excerpt(run);
-    /* A whole block is decoded now too, so that the account shows its size to the next segment. The
-     * stored size is no substitute, because text can be hundreds of times larger when decoded. */
-    int err = run->row < run->rows ? run_cursor_fill(run, decoder, msg) : 0;
-    if (err != 0 || !is_short)
-        return err;
-    end_excerpt(run);
+        run->usual_bytes = (uint32_t)(run_cursor_bytes(run, left) / left);
+        run->is_oversized = count == 0;
+        end_excerpt(run, MAX(count, 1));
+    }
     return copy_excerpt(run);
+}
+
+void run_cursor_unfill(struct run_cursor *run)
+{
+    if (!run->is_oversized)
+        return;
+    for (uint32_t i = 0; i < run->plan->column_count; i++)
+        if (!run_cursor_loads_first(run->plan, i))
+            vector_close(&run->vectors[i]);
+    run->filled = false;
 }
 
 /* ---- loading ---- */
 
+static int read_block(struct run_cursor *run, struct tg_errmsg *msg)
+{
+    const struct rowset_meta *meta = run->reader->meta;
+    const uint32_t expected = rowset_is_shared(meta) ? meta->shared_rows : block_rows(run);
+    struct slice bytes;
+    int err =
+        rowset_reader_block_ahead(run->reader, run->block, &run->ahead, &run->scratch, &bytes);
+
+    if (err != 0)
+        return tg_fail(msg, err, "could not read block: %s", tg_strerror(err));
+    err = block_open(&run->bytes, bytes.data, bytes.len, msg);
+    if (err == 0 && run->bytes.rows != expected)
+        err = tg_fail(msg, TG_CORRUPT, "block has %u rows, but the rowset metadata specifies %u",
+                      run->bytes.rows, expected);
+    return err;
+}
+
 static int load_block(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg)
 {
     TG_CHECK(!run->loaded && run->block < run->block_end);
-    const struct rowset_meta *meta = run->reader->meta;
-    struct slice bytes;
     make_vectors(run);
 
     struct block_filter *filter = run->plan->filter;
@@ -656,21 +734,14 @@ static int load_block(struct run_cursor *run, struct block_decoder *decoder, str
         return tg_fail(msg, TG_CANCELED, "read was canceled");
     if (filter != NULL && (run->excerpt_next == 0 || run->block != run->vectors_block))
         filter->read++;
-    run->filled = false;
+    run_cursor_unfill(run);
+    run->filled = run->is_oversized = false;
     run->excerpt_begin = run->excerpt_next = 0;
+    free(run->block_row_of);
+    run->block_row_of = NULL;
     if (run->ahead.end == 0)
         run->ahead.end = range_end(run);
-    int err =
-        rowset_reader_block_ahead(run->reader, run->block, &run->ahead, &run->scratch, &bytes);
-    if (err != 0)
-        tg_fail(msg, err, "could not read block: %s", tg_strerror(err));
-
-    if (err == 0)
-        err = block_open(&run->bytes, bytes.data, bytes.len, msg);
-    const uint32_t expected = rowset_is_shared(meta) ? meta->shared_rows : block_rows(run);
-    if (err == 0 && run->bytes.rows != expected)
-        err = tg_fail(msg, TG_CORRUPT, "block has %u rows, but the rowset metadata specifies %u",
-                      run->bytes.rows, expected);
+    int err = read_block(run, msg);
     if (err == 0 && run->is_part && run->version != 0 && is_invisible(run)) {
         run->loaded = true;
         run->row = run->rows = 0;
@@ -691,6 +762,43 @@ static int load_block(struct run_cursor *run, struct block_decoder *decoder, str
     return wrap_error(run, err, msg);
 }
 
+static int fill_block(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg)
+{
+    if (run->rows - run->row == 1)
+        return fill(run, (struct row_set){run->row, 1, &run->row}, decoder, msg);
+    uint32_t begin = windows_begin(run);
+    return fill(run, (struct row_set){begin, windows_end(run) - begin, NULL}, decoder, msg);
+}
+
+static int fill_oversized(struct run_cursor *run, struct block_decoder *decoder,
+                          struct tg_errmsg *msg)
+{
+    int err = wrap_error(run, read_block(run, msg), msg);
+
+    if (err == 0)
+        err = fill(run, (struct row_set){.count = 1, .list = &run->excerpt_begin}, decoder, msg);
+    return err != 0 ? err : keep_directory(run);
+}
+
+/* Replaces a block that was just loaded with an excerpt, if memory is short. */
+static int limit_memory(struct run_cursor *run, struct block_decoder *decoder,
+                        struct tg_errmsg *msg)
+{
+    int err = 0;
+
+    if (!needs_excerpt(run))
+        return 0;
+    if (!run->filled && run->row < run->rows) {
+        end_excerpt(run, MAX(run->plan->excerpt_bytes / MAX(run->usual_bytes, 1),
+                             excerpt_rows_wanted(run)));
+        err = fill_block(run, decoder, msg);
+    }
+    if (err == 0)
+        err = make_excerpt(run);
+    run_cursor_unfill(run);
+    return err;
+}
+
 int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg)
 {
     int err = load_block(run, decoder, msg);
@@ -703,10 +811,11 @@ int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struc
     if (run->filled)
         return 0;
     TG_CHECK(run->loaded && run->row < run->rows);
-    if (run->rows - run->row == 1)
-        return fill(run, (struct row_set){run->row, 1, &run->row}, decoder, msg);
-    uint32_t begin = windows_begin(run);
-    return fill(run, (struct row_set){begin, windows_end(run) - begin, NULL}, decoder, msg);
+    if (run->is_oversized)
+        return fill_oversized(run, decoder, msg);
+    /* The stored size said little, because text can be hundreds of times larger when decoded. */
+    const int err = fill_block(run, decoder, msg);
+    return err != 0 || !needs_excerpt(run) ? err : make_excerpt(run);
 }
 
 /* ---- point lookups ---- */
@@ -737,6 +846,5 @@ int run_cursor_find(struct run_cursor *run, uint64_t hash, uint64_t older_rows,
         else if ((err = load_block(run, decoder, msg)) == 0)
             rowset_reader_add_filter(run->reader, run->block, run->vectors, run->plan->key_count);
     }
-    const bool is_whole = err == 0 && run->loaded && run->bytes.data != NULL;
-    return is_whole ? limit_memory(run, decoder, msg) : err;
+    return err == 0 && run->loaded ? limit_memory(run, decoder, msg) : err;
 }

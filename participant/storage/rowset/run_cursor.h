@@ -47,9 +47,10 @@ struct run_plan {
     version_t resume_version;
     uint64_t resume_ordinal;
     bool *part_failed; /* if not NULL, set when reading a part fails */
-    /* Once the thread's memory account holds whole_bytes, a segment keeps only an excerpt of its
-     * block, of about excerpt_bytes. If excerpt_bytes is 0, blocks are always kept whole. */
-    uint64_t whole_bytes, excerpt_bytes;
+    /* Once the thread's memory account holds whole_bytes, a run keeps only an excerpt of its block. That has
+     * about excerpt_bytes, or up to excerpt_bytes_max if the block would otherwise be read very often.
+     * If excerpt_bytes is 0, blocks are always kept whole. */
+    uint64_t whole_bytes, excerpt_bytes, excerpt_bytes_max;
 };
 
 enum run_hidden { RUN_VERSIONS, RUN_ORDINALS, RUN_SUPERSEDED, RUN_HIDDEN_COUNT };
@@ -69,13 +70,18 @@ struct run_cursor {
     /* If the vectors hold an excerpt, `row` and `rows` count from excerpt_begin. Otherwise both are 0. */
     uint32_t excerpt_begin; /* the excerpt's first row in the block */
     uint32_t excerpt_next;  /* that of the next excerpt, or 0 after the block's last */
+    uint32_t *block_row_of; /* for each row of the vectors, if invisible ones were removed; owned */
+    bool is_oversized;      /* the excerpt is one row above the limit; see run_cursor_unfill */
     bool has_deletes;
     bool sum_overflowed;    /* a decoded value of an is_sum column is wrong; the caller clears it */
     bool retyped;           /* some column was decoded from another type than the plan's */
     struct slice rules;     /* of the rowset */
     bool filled;            /* the remaining columns are decoded too */
     uint32_t filled_from;   /* first decoded row of those columns; see run_cursor_at */
-    uint32_t row_bytes;     /* average row size in the filled block */
+    uint32_t fixed_bytes;   /* of a row, without the bytes of its strings */
+    uint32_t string_count;  /* columns without a fixed width... */
+    uint32_t *strings;      /* ...and their indexes; owned */
+    uint32_t usual_bytes;   /* of a row in the last block; only limits what an excerpt decodes */
     struct vector *vectors; /* plan->column_count, owned; NULL before the first load */
     uint32_t vectors_block; /* the block in `vectors`, even after moving past it */
     struct block bytes;     /* in scratch or the store's cache; an excerpt has no `data` */
@@ -119,6 +125,23 @@ static inline uint64_t run_cursor_ordinal(const struct run_cursor *run, uint32_t
            (uint64_t)run->vectors_block << ORDINAL_BLOCK_SHIFT | (run->excerpt_begin + row);
 }
 
+/* The size of `count` filled rows from the current one on; count is not 0. */
+static inline uint64_t run_cursor_bytes(const struct run_cursor *run, uint32_t count)
+{
+    uint64_t bytes = (uint64_t)run->fixed_bytes * count;
+
+    for (const uint32_t *i = run->strings; i < run->strings + run->string_count; i++) {
+        const struct vector *vector = &run->vectors[*i];
+
+        bytes += vector->rows <= 1
+                     ? vector->bytes_len * count
+                     : vector_range_bytes(vector, run_cursor_at(run, *i, run->row), count);
+    }
+    return bytes;
+}
+/* How many of those rows have at most `bytes` together. That may be none. */
+uint32_t run_cursor_fitting(const struct run_cursor *run, uint32_t count, uint64_t bytes);
+
 /* Does no I/O. `reader` and `plan` must outlive the cursor. */
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
                      const struct run_plan *plan, version_t version, uint32_t load,
@@ -147,8 +170,11 @@ int run_cursor_skip_to(struct run_cursor *run, struct slice key, struct buf *scr
 /* Moves past the loaded rows, or else the blocks, that are below `key`. Does no I/O. Returns whether
  * it moved; call run_cursor_move if so. Allocation failure sets scratch->err. */
 bool run_cursor_skip_below(struct run_cursor *run, struct slice key, struct buf *scratch);
-/* Decodes the remaining columns of the loaded block. Idempotent. Errors as above. */
+/* Decodes the remaining columns of the loaded block. If memory is short, that leaves an excerpt, which begins
+ * with the current row and changes `row` and `rows`. Idempotent. Errors as above. */
 int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg);
+/* Frees the remaining columns of an oversized excerpt. The next run_cursor_fill would read them again. */
+void run_cursor_unfill(struct run_cursor *run);
 /* Appends `count` rows of a filled column, starting at `row` of the block. Fails as vector_reserve does. */
 int run_cursor_copy(const struct run_cursor *run, uint32_t column, uint32_t row, uint32_t count,
                     struct vector *out);

@@ -142,7 +142,7 @@ static int take_batch(struct builder *b)
     for (uint32_t i = 0; i < b->draft.vector_count && err == 0; i++) {
         if (count > 0)
             err = vector_gather(&b->draft.vectors[i], &b->batch.vectors[i], selected, count);
-        vector_clear(&b->batch.vectors[i]);
+        vector_recycle(&b->batch.vectors[i]);
     }
     return err;
 }
@@ -191,6 +191,7 @@ static int build(const struct tablet_state *state, struct window_cache *cache,
 
     TG_CHECK(run->first <= from.version && place_is_before(from, b.draft.to));
     b.options.merge = true;
+    b.options.sibling_count = 0; /* the batches of the scan are not kept */
     b.options.ordinals = &b.batch.vectors[count - 1];
     int err = scan(&b, window_cache_share(cache), msg);
     if (err == 0)
@@ -258,16 +259,25 @@ static uint32_t lower_bound(const struct window *w, struct place place)
     return at;
 }
 
-static int copy_rows(struct run_changes *range, struct window *w, uint32_t max, struct vector *out,
-                     struct vector *versions, uint32_t *rows)
+static uint64_t range_bytes(const struct window *w, uint32_t begin, uint32_t count)
 {
-    uint32_t columns = w->vector_count - 2;
-    uint32_t begin = lower_bound(w, range->next);
-    size_t fitting = 1 + (size_t)rows_of(w) * MERGE_BATCH_BYTES / (1 + bytes_of(w));
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < w->vector_count; i++)
+        bytes += vector_range_bytes(&w->vectors[i], begin, count);
+    return bytes;
+}
+
+static int copy_rows(struct run_changes *range, struct window *w, uint32_t max, uint64_t bytes_max,
+                     struct vector *out, struct vector *versions, uint32_t *rows)
+{
+    const uint32_t columns = w->vector_count - 2;
+    const uint32_t begin = lower_bound(w, range->next);
     int err = 0;
 
-    *rows = (uint32_t)MIN(MIN(max, fitting),
-                          lower_bound(w, (struct place){range->last + 1, 0}) - begin);
+    *rows = MIN(max, lower_bound(w, (struct place){range->last + 1, 0}) - begin);
+    while (*rows > 1 && range_bytes(w, begin, *rows) > bytes_max)
+        *rows /= 2;
     if (begin + *rows == rows_of(w))
         atomic_store(&w->finished, true);
     if (*rows == 0) {
@@ -301,7 +311,8 @@ int run_changes_next(struct run_changes *range, const struct tablet_state *state
         if (window == NULL)
             err = build(state, cache, options, run, key, range->next, &window, msg);
         if (err == 0)
-            err = copy_rows(range, window, max, out, versions, rows);
+            err = copy_rows(range, window, max, merge_batch_bytes(options->sibling_count), out,
+                            versions, rows);
         window_release(window);
     }
     return err;

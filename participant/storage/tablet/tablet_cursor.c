@@ -728,7 +728,7 @@ int tablet_cursor_next(struct tablet_cursor *c, uint32_t max, struct vector *out
 {
     for (;;) {
         for (uint32_t i = 0; i < c->request.column_count; i++)
-            vector_clear(&out[i]);
+            vector_recycle(&out[i]);
         if (versions != NULL)
             vector_clear(versions);
         int err = run_changes_is_done(&c->from_runs)
