@@ -123,9 +123,9 @@ class Run(contextlib.ExitStack):
         pids = [int(pid) for path in children if path.exists() for pid in path.read_text().split()]
         return time.process_time() + sum(map(cpu_seconds, [*self.pids, *pids]))
 
-    def settle(self):
+    def settle(self, interval=0.2):
         """Lets background work finish, so that it does not slow the next measurement."""
-        deadline, interval = time.monotonic() + IDLE_WAIT_S, 0.2
+        deadline = time.monotonic() + IDLE_WAIT_S
         while time.monotonic() < deadline:
             before = self.cpu_seconds()
             time.sleep(interval)

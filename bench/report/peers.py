@@ -13,6 +13,7 @@ from functools import partial
 import pyarrow as pa
 import pyarrow.compute
 
+import breadth
 import comparison
 import datasets
 import document
@@ -388,12 +389,21 @@ def cold(run):
 
 
 def show(data):
-    return shapes.show(data) if isinstance(data, dict) else comparison.show(data)
+    if not isinstance(data, dict):
+        return comparison.show(data)
+    return breadth.show(data) if "tasks" in data else shapes.show(data)
+
+
+def add_options(parser):
+    shapes.add_options(parser)
+    breadth.add_options(parser)
 
 
 def write(results):
     if of_shapes := results.pop("shapes", None):
         shapes.write(of_shapes)
+    if of_breadth := results.pop("breadth", None):
+        breadth.write(of_breadth)
     rows = [row for result in results.values() for row in result["data"]]
     versions = {n: v for result in results.values() for n, v in result["versions"].items()}
     listed = ", ".join(f"{name.rpartition(' ')[0]} {v}" for name, v in sorted(versions.items()))
@@ -443,7 +453,6 @@ if __name__ == "__main__":
         lake,
         cold,
         shapes.shapes,
+        breadth.breadth,
     )
-    harness.main(
-        "peers", __doc__, {s.__name__: s for s in subjects}, show, write, shapes.add_options
-    )
+    harness.main("peers", __doc__, {s.__name__: s for s in subjects}, show, write, add_options)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""PostgreSQL: a primary whose commits wait for one standby."""
+"""PostgreSQL: a primary whose commits wait for one standby, if it has any."""
 
 import signal
 import subprocess
@@ -17,7 +17,6 @@ max_wal_size = 8GB
 checkpoint_timeout = 30min
 max_prepared_transactions = 100
 jit = off
-synchronous_standby_names = 'ANY 1 (*)'
 """
 
 
@@ -34,7 +33,7 @@ class Postgres:
         initdb = programs / "initdb", "--username=bench", "--auth=trust", "--no-locale", "--no-sync"
         output(*initdb, primary, **run.as_server())
         with (primary / "postgresql.conf").open("a") as file:
-            file.write(SETTINGS)
+            file.write(SETTINGS + "synchronous_standby_names = 'ANY 1 (*)'\n" * (standbys > 0))
         for standby in copies:
             output("cp", "-a", f"{primary}/.", standby)
             (standby / "standby.signal").touch()

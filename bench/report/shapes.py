@@ -106,6 +106,10 @@ def execute(command):
         raise RuntimeError(f"{' '.join(map(str, command))}: {result.stdout}{result.stderr}")
 
 
+def release_programs():
+    return Path(previous_release.programs())
+
+
 def single_node(run, **options):
     return Tidegate(run, participants=1, coordinators=1, **options)
 
@@ -294,7 +298,7 @@ def order_lines(run, ours, release):
 def shapes(run):
     """`tidegate load`, sizes and gets with other data (ClickHouse, Parquet, the last release)"""
     selected = run.options.shapes
-    programs = Path(previous_release.programs())
+    programs = release_programs()
     sources = [Source(shape, run.scale) for shape in SHAPES if shape.name in selected]
     sizes, daily = sizes_after_load(run, sources), []
     for source in sources:
