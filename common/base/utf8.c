@@ -69,6 +69,23 @@ bool utf8_valid(const void *text, size_t len)
     return true;
 }
 
+/* The strings are valid if their concatenation is, and none starts within a character. */
+bool utf8_valid_parts(const void *text, const uint32_t *ends, size_t count)
+{
+    const uint8_t *s = text;
+    const size_t len = count > 0 ? ends[count - 1] : 0;
+    size_t ascii = ascii_run(s, len);
+
+    while (ascii < len && s[ascii] < 0x80)
+        ascii++;
+    if (ascii == len)
+        return true;
+    for (size_t i = 0; i < count; i++)
+        if (ends[i] < len && is_continuation(s[ends[i]]))
+            return false;
+    return utf8_valid(s + ascii, len - ascii);
+}
+
 size_t utf8_count(const void *text, size_t len)
 {
     const uint8_t *s = text;

@@ -15,23 +15,9 @@
 #include "common/types/type_fast.h"
 #include "common/types/type_nested_element.h"
 #include "common/types/type_tree.h"
+#include "formats/arrow/arrow_layout.h"
 
-enum { SCALAR_BYTES = 192 /* a sign, 78 digits and ARROW_SCALE_MAX zeros */, VIEW_INLINE_MAX = 12 };
-
-/* For widths up to 8. */
-static int64_t load_integer(const struct arrow_type *type, const uint8_t *from)
-{
-    switch (type->width) {
-    case 1:
-        return type->is_unsigned ? *from : (int8_t)*from;
-    case 2:
-        return type->is_unsigned ? load_u16le(from) : (int16_t)load_u16le(from);
-    case 4:
-        return type->is_unsigned ? (int64_t)load_u32le(from) : (int32_t)load_u32le(from);
-    default:
-        return (int64_t)load_u64le(from);
-    }
-}
+enum { SCALAR_BYTES = 192 /* a sign, 78 digits and ARROW_SCALE_MAX zeros */ };
 
 /* ---- Scalars. The print_* functions return the length. ---- */
 
@@ -158,16 +144,6 @@ static size_t print_time(const struct arrow_type *type, int64_t value, char *to)
 
 /* ---- Layouts ---- */
 
-static bool bit_at(const uint8_t *bits, uint64_t index)
-{
-    return bits[index / 8] >> index % 8 & 1;
-}
-
-static bool is_null(const struct arrow_field *f, uint64_t row)
-{
-    return f->type.kind == ARROW_NULL || (f->validity != NULL && !bit_at(f->validity, row));
-}
-
 uint32_t arrow_field_count_values(const struct arrow_field *field, uint64_t row, uint32_t count)
 {
     uint32_t values = 0;
@@ -190,61 +166,58 @@ static bool find_range(const struct arrow_field *f, uint64_t row, uint64_t limit
     return *begin <= *end && *end <= limit;
 }
 
-static int find_view(const struct arrow_field *f, const uint8_t *view, struct slice *text)
+int arrow_field_find(const struct arrow_field *f, uint64_t row, uint64_t *scratch,
+                     struct slice *value)
 {
-    uint64_t len = load_u32le(view), index = load_u32le(view + 8), offset = load_u32le(view + 12);
+    uint64_t begin, end;
 
-    if (len <= VIEW_INLINE_MAX) {
-        *text = slice_of(view + 4, len);
+    if (is_null(f, row))
+        return ARROW_IS_NULL;
+    if (f->is_range || f->type.kind == ARROW_BOOL) {
+        *scratch = f->is_range ? f->first + row * f->step : bit_at(f->values, row);
+        *value = slice_of(scratch, value_width(&f->type));
         return 0;
     }
-    if (index >= f->buffers.len / ARROW_PAIR_BYTES)
+    *value = slice_of(f->values + row * f->type.width, f->type.width);
+    if (f->has_dictionary) {
+        const uint64_t index = (uint64_t)load_integer(&f->type, value->data);
+
+        if (index >= f->dictionary.rows)
+            return TG_CORRUPT;
+        *value = vector_bytes(&f->dictionary, (uint32_t)index);
+        return vector_is_null(&f->dictionary, (uint32_t)index) ? ARROW_IS_NULL : 0;
+    }
+    if (f->type.kind == ARROW_VIEW)
+        return find_view(f, value->data, value);
+    if (f->type.kind != ARROW_BYTES)
+        return 0;
+    if (!find_range(f, row, f->data.len, &begin, &end))
         return TG_CORRUPT;
-    const uint8_t *buffer = f->buffers.data + index * ARROW_PAIR_BYTES;
-    if (offset + len > load_u64le(buffer + 8))
-        return TG_CORRUPT;
-    *text = slice_of(f->data.data + load_u64le(buffer) + offset, len);
+    *value = slice_of(f->data.data + begin, end - begin);
     return 0;
 }
 
 static int find_scalar(const struct arrow_field *f, uint64_t row, char scratch[SCALAR_BYTES],
                        struct slice *text)
 {
-    const uint64_t counted = f->first + row * f->step;
-    const uint8_t *value =
-        f->is_range ? (const uint8_t *)&counted : f->values + row * f->type.width;
-    uint64_t begin, end;
+    const struct arrow_type *type = &f->value_type;
+    uint64_t computed;
+    const int result = arrow_field_find(f, row, &computed, text);
 
-    if (f->has_dictionary) {
-        uint64_t index = (uint64_t)load_integer(&f->type, value);
-
-        if (index >= f->dictionary.rows)
-            return TG_CORRUPT;
-        *text = vector_bytes(&f->dictionary, (uint32_t)index);
-        return vector_is_null(&f->dictionary, (uint32_t)index) ? ARROW_IS_NULL : 0;
-    }
-    switch (f->type.kind) {
+    if (result != 0 || type->kind >= ARROW_BYTES)
+        return result;
+    switch (type->kind) {
     case ARROW_BOOL:
-        *text = slice_str(bit_at(f->values, row) ? "1" : "0");
+        *text = slice_str(text->data[0] != 0 ? "1" : "0");
         return 0;
     case ARROW_NUMBER:
-        *text = slice_of(scratch, print_number(&f->type, value, scratch));
+        *text = slice_of(scratch, print_number(type, text->data, scratch));
         return 0;
     case ARROW_FLOAT:
-        *text = slice_of(scratch, print_float(&f->type, value, scratch));
+        *text = slice_of(scratch, print_float(type, text->data, scratch));
         return 0;
-    case ARROW_BYTES:
-        if (!find_range(f, row, f->data.len, &begin, &end))
-            return TG_CORRUPT;
-        *text = slice_of(f->data.data + begin, end - begin);
-        return 0;
-    case ARROW_FIXED_BYTES:
-        *text = slice_of(value, f->type.width);
-        return 0;
-    case ARROW_VIEW:
-        return find_view(f, value, text);
     default:
-        *text = slice_of(scratch, print_time(&f->type, load_integer(&f->type, value), scratch));
+        *text = slice_of(scratch, print_time(type, load_integer(type, text->data), scratch));
         return text->len == SIZE_MAX ? TG_UNSUPPORTED : 0;
     }
 }
@@ -252,21 +225,6 @@ static int find_scalar(const struct arrow_field *f, uint64_t row, char scratch[S
 /* ---- Text ---- */
 
 enum style { STYLE_PLAIN, STYLE_JSON, STYLE_KEY, STYLE_BINARY };
-
-/* Prints a UUID in lower case with four hyphens. */
-static struct slice print_uuid(const uint8_t *bytes, char to[ARROW_UUID_TEXT_BYTES])
-{
-    static const char digits[] = "0123456789abcdef";
-    size_t len = 0;
-
-    for (size_t i = 0; i < ARROW_UUID_BYTES; i++) {
-        if (i == 4 || i == 6 || i == 8 || i == 10)
-            to[len++] = '-';
-        to[len++] = digits[bytes[i] >> 4];
-        to[len++] = digits[bytes[i] & 15];
-    }
-    return slice_of(to, len);
-}
 
 /* Whether find_scalar has found a date or time that has no text. */
 static bool is_out_of_range(enum arrow_kind kind, struct slice text)
@@ -379,273 +337,6 @@ int arrow_field_print_binary(const struct arrow_field *field, uint64_t row, stru
         field, row, field->value_type.kind >= ARROW_BYTES ? STYLE_BINARY : STYLE_PLAIN, out);
 
     return out->err != 0 ? out->err : result;
-}
-
-/* ---- Values that need no text ---- */
-
-/* The years 1000 to 9998, in days since 1970. No zone moves them out of range. */
-enum { COPIED_DAY_MIN = -354285, COPIED_DAY_MAX = 2932531 };
-
-struct copy {
-    const struct arrow_field *field;
-    uint64_t row;
-    const struct time_zone *zone;
-    struct vector *out; /* has its rows and its NULLs */
-};
-
-/* Inlined, so that the sizes of the copies are constants. */
-static inline __attribute__((always_inline)) bool
-copy_sized(const struct copy *c, size_t from_width, size_t to_width, int64_t largest)
-{
-    const struct vector out = *c->out;
-    const uint8_t *from = c->field->values + c->row * from_width;
-    const struct arrow_type type = {.width = (uint32_t)from_width,
-                                    .is_unsigned = c->field->type.is_unsigned};
-    bool fits = true;
-
-    for (uint32_t i = 0; i < out.rows; i++, from += from_width) {
-        int64_t value = 0;
-
-        if (!vector_is_null(&out, i)) {
-            value = load_integer(&type, from);
-            fits &= value <= largest && value >= (type.is_unsigned ? 0 : -largest);
-            fits &= from_width < 16 || load_u64le(from + 8) == (value < 0 ? UINT64_MAX : 0);
-        }
-        const __int128 wide = value;
-        memcpy(out.fixed + i * to_width, &wide, to_width);
-    }
-    return fits;
-}
-
-static inline __attribute__((always_inline)) bool copy_from(const struct copy *c, size_t from_width,
-                                                            int64_t largest)
-{
-    switch (c->out->width) {
-    case 1:
-        return copy_sized(c, from_width, 1, INT8_MAX);
-    case 2:
-        return copy_sized(c, from_width, 2, INT16_MAX);
-    case 4:
-        return copy_sized(c, from_width, 4, INT32_MAX);
-    case 8:
-        return copy_sized(c, from_width, 8, largest);
-    default:
-        return copy_sized(c, from_width, 16, largest);
-    }
-}
-
-/* Converts only values of up to 64 bits. */
-static bool copy_numbers(const struct copy *c)
-{
-    const struct column_type type = c->out->type;
-    const int64_t largest = type.kind == TYPE_DECIMAL && type.precision <= DECIMAL_PRECISION_64_MAX
-                                ? (int64_t)TYPE_POW10[type.precision] - 1
-                                : INT64_MAX;
-
-    if (type.kind != TYPE_DECIMAL && c->field->type.width == c->out->width &&
-        !c->field->type.is_unsigned && !c->out->has_nulls) {
-        const size_t width = c->out->width;
-
-        memcpy(c->out->fixed, c->field->values + c->row * width, c->out->rows * width);
-        return true;
-    }
-    switch (c->field->type.width) {
-    case 1:
-        return copy_from(c, 1, largest);
-    case 2:
-        return copy_from(c, 2, largest);
-    case 4:
-        return copy_from(c, 4, largest);
-    case 8:
-        return copy_from(c, 8, largest);
-    case 16:
-        return copy_from(c, 16, largest);
-    default:
-        return false;
-    }
-}
-
-static int32_t first_copied_day(const struct arrow_type *type)
-{
-    return type->is_julian || type->first_day != 0 ? ARROW_1900_DAY : COPIED_DAY_MIN;
-}
-
-static bool read_time(const struct copy *c, int64_t time, union type_value *value)
-{
-    const struct arrow_type *type = &c->field->type;
-    const struct time_zone *zone = type->is_utc ? c->zone : NULL;
-    const int64_t day_us = SECONDS_PER_DAY * INT64_C(1000000);
-    int64_t us;
-
-    if (type->scale > c->out->type.scale &&
-        time % (int64_t)TYPE_POW10[type->scale - c->out->type.scale] != 0)
-        return false;
-    if (type->scale > DATETIME_SCALE_MAX)
-        us = time / (int64_t)TYPE_POW10[type->scale - DATETIME_SCALE_MAX];
-    else if (__builtin_mul_overflow(time, (int64_t)TYPE_POW10[DATETIME_SCALE_MAX - type->scale],
-                                    &us))
-        return false;
-    return us >= first_copied_day(type) * day_us && us <= COPIED_DAY_MAX * day_us &&
-           !time_zone_repeats(zone, calendar_floor_div(us, 1000000)) && /* that is a loss */
-           type_from_instant(c->out->type, us, zone, value);
-}
-
-static bool copy_dates(const struct copy *c)
-{
-    const struct vector out = *c->out;
-    const uint8_t *from = c->field->values + c->row * sizeof(int32_t);
-    const int32_t first_day = first_copied_day(&c->field->type);
-
-    for (uint32_t i = 0; i < out.rows; i++, from += sizeof(int32_t)) {
-        const int32_t day = (int32_t)load_u32le(from);
-        uint32_t packed = 0;
-
-        if (!vector_is_null(&out, i)) {
-            if (day < first_day || day > COPIED_DAY_MAX)
-                return false;
-            const struct calendar_date date = calendar_date_of(day);
-            packed = type_pack_date((uint32_t)date.year, date.month, date.day);
-        }
-        memcpy(out.fixed + i * sizeof packed, &packed, sizeof packed);
-    }
-    return true;
-}
-
-/* Booleans, doubles and timestamps. */
-static bool copy_others(const struct copy *c)
-{
-    const struct arrow_field *f = c->field;
-
-    memset(c->out->fixed, 0, (size_t)c->out->rows * c->out->width);
-    for (uint32_t i = 0; i < c->out->rows; i++) {
-        const uint8_t *from = f->values + (c->row + i) * f->type.width;
-        uint8_t *to = c->out->fixed + (size_t)i * c->out->width;
-        union type_value value = {.i128 = 0};
-
-        if (vector_is_null(c->out, i))
-            continue;
-        if (f->type.kind == ARROW_BOOL) {
-            *to = bit_at(f->values, c->row + i);
-            continue;
-        }
-        if (f->type.kind == ARROW_FLOAT) {
-            memcpy(&value, from, sizeof(double));
-            if (!isnormal(value.f64) && value.i64 != 0)
-                return false;
-        } else if (!read_time(c, load_integer(&f->type, from), &value)) {
-            return false;
-        }
-        memcpy(to, &value, sizeof value.i64);
-    }
-    return true;
-}
-
-/* Strings with offsets and without NULLs are adjacent, as in a vector. Returns false, and leaves `out` empty,
- * if these are not or do not fit. */
-static bool copy_adjacent(const struct arrow_field *f, uint64_t row, uint32_t count, size_t limit,
-                          size_t *bytes_left, struct vector *out)
-{
-    if (f->has_dictionary || f->type.kind != ARROW_BYTES || f->type.width != sizeof(int32_t) ||
-        f->validity != NULL || count == 0)
-        return false;
-    const uint8_t *offset = f->values + row * sizeof(int32_t);
-    const uint32_t first = load_u32le(offset);
-    uint32_t end = first;
-
-    for (uint32_t i = 0; i < count; i++) {
-        const uint32_t begin = end;
-
-        end = load_u32le(offset += sizeof(int32_t));
-        if (end < begin || end - begin > limit)
-            return false;
-        out->ends[i] = end - first;
-    }
-    const size_t len = end - first;
-    if (end > INT32_MAX || end > f->data.len || len == 0 || len > *bytes_left ||
-        vector_reserve(out, count, len) != 0)
-        return false;
-    memcpy(out->bytes, f->data.data + first, len);
-    out->rows = count;
-    out->bytes_len = len;
-    *bytes_left -= len;
-    return true;
-}
-
-static bool copy_strings(const struct arrow_field *f, uint64_t row, uint32_t count,
-                         size_t *bytes_left, struct vector *out)
-{
-    const size_t limit = out->type.kind == TYPE_STRING ? STRING_BYTES_MAX : out->type.length;
-    const bool is_copied = copy_adjacent(f, row, count, limit, bytes_left, out);
-    char scratch[SCALAR_BYTES];
-
-    for (uint32_t i = 0; !is_copied && i < count; i++) {
-        struct slice text = {0};
-        const int result =
-            is_null(f, row + i) ? ARROW_IS_NULL : find_scalar(f, row + i, scratch, &text);
-
-        if (result < 0 || text.len > limit || text.len > *bytes_left)
-            return false;
-        *bytes_left -= text.len;
-        if ((result == ARROW_IS_NULL ? vector_append_null(out)
-                                     : vector_append_bytes(out, text.data, text.len)) != 0)
-            return false;
-    }
-    /* The values are valid if their concatenation is, and none starts within a character. */
-    for (uint32_t i = 0; i < count; i++)
-        if (out->ends[i] < out->bytes_len && (out->bytes[out->ends[i]] & 0xC0) == 0x80)
-            return false;
-    return out->bytes_len == 0 || utf8_valid(out->bytes, out->bytes_len);
-}
-
-static bool has_same_form(const struct arrow_type *from, struct column_type to)
-{
-    switch (from->kind) {
-    case ARROW_BOOL:
-        return to.kind == TYPE_BOOLEAN;
-    case ARROW_NUMBER:
-        return to.kind == TYPE_DECIMAL
-                   ? from->scale == to.scale
-                   : from->scale == 0 && to.kind >= TYPE_TINYINT && to.kind <= TYPE_LARGEINT;
-    case ARROW_FLOAT:
-        return to.kind == TYPE_DOUBLE && from->width == sizeof(double);
-    case ARROW_DATE:
-        return to.kind == TYPE_DATE && from->width == 4;
-    case ARROW_TIMESTAMP:
-        return to.kind == TYPE_DATETIME;
-    case ARROW_BYTES:
-    case ARROW_FIXED_BYTES:
-    case ARROW_VIEW:
-        return !from->is_uuid &&
-               (to.kind == TYPE_CHAR || to.kind == TYPE_VARCHAR || to.kind == TYPE_STRING);
-    default:
-        return false;
-    }
-}
-
-bool arrow_field_copy(const struct arrow_field *field, uint64_t row, uint32_t count,
-                      const struct time_zone *zone, size_t *bytes_left, struct vector *out)
-{
-    const struct copy copy = {.field = field, .row = row, .zone = zone, .out = out};
-
-    vector_clear(out);
-    if (!has_same_form(&field->value_type, out->type) || row + count > field->length ||
-        vector_reserve(out, count, 0) != 0)
-        return false;
-    if (out->width == 0)
-        return copy_strings(field, row, count, bytes_left, out);
-    if (field->has_dictionary || field->is_range || field->type.zone != NULL)
-        return false;
-    out->rows = count;
-    for (uint32_t i = 0; field->validity != NULL && i < count; i++) {
-        if (!is_null(field, row + i))
-            continue;
-        if (!out->has_nulls && vector_use_nulls(out) != 0)
-            return false;
-        out->nulls[i] = 1;
-    }
-    if (field->type.kind == ARROW_DATE)
-        return copy_dates(&copy);
-    return field->type.kind == ARROW_NUMBER ? copy_numbers(&copy) : copy_others(&copy);
 }
 
 /* ---- Nested values in their stored form. The store_* functions return false as arrow_field_copy_nested does. ---- */

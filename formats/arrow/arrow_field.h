@@ -73,7 +73,7 @@ struct arrow_field {
     bool has_dictionary;
     uint64_t dictionary_id;
     struct arrow_type value_type; /* the same as `type` without one */
-    struct vector dictionary;     /* as text */
+    struct vector dictionary;     /* each value as arrow_field_find gives it */
 
     /* The current batch. `validity` and `values` are large enough for `length`. */
     uint64_t length;
@@ -85,6 +85,11 @@ struct arrow_field {
 
 enum { ARROW_IS_NULL = 1 };
 
+/* Finds the bytes of a scalar as `value_type` lays them out; a boolean takes one. They may be in *scratch. `row`
+ * must be below `length`. Returns 0, ARROW_IS_NULL or TG_CORRUPT. */
+int arrow_field_find(const struct arrow_field *field, uint64_t row, uint64_t *scratch,
+                     struct slice *value);
+
 /* Appends a value's text. Nested values are JSON; with as_json, so are all others except strings.
  * Returns 0, ARROW_IS_NULL (nothing is appended), TG_INVALID (not UTF-8), TG_LIMIT (a date or time
  * is out of range), TG_UNSUPPORTED (ARROW_OLD_TIME_ERROR), TG_CORRUPT (an offset or
@@ -95,12 +100,6 @@ int arrow_field_print_binary(const struct arrow_field *field, uint64_t row, stru
 
 /* How many of the `count` values from `row` on are not NULL. */
 uint32_t arrow_field_count_values(const struct arrow_field *field, uint64_t row, uint32_t count);
-
-/* Replaces the rows of `out` with `count` values from `row` on, if it is certain that converting their text
- * to its type would give the same, with no error or loss. Otherwise, or without memory, returns false and
- * leaves garbage. Times in UTC go to `zone`. Strings use up *bytes_left, even after a failure. */
-bool arrow_field_copy(const struct arrow_field *field, uint64_t row, uint32_t count,
-                      const struct time_zone *zone, size_t *bytes_left, struct vector *out);
 
 /* Whether the field has the lists, maps and structs of the nested type, and the same fields in the same order.
  * The types of the scalars may differ. */

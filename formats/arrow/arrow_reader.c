@@ -347,29 +347,26 @@ static int fill_dictionary(struct arrow_reader *r, const struct arrow_field *val
                            struct vector *dictionary, struct tg_errmsg *msg)
 {
     size_t others = r->dictionary_bytes - vector_memory(dictionary);
-    struct buf text = BUF_INIT;
     int err = 0;
 
     if (!is_delta)
         vector_close(dictionary);
     for (uint64_t row = 0; err == 0 && row < values->length; row++) {
-        buf_clear(&text);
-        err = arrow_field_print(values, row, false, &text);
+        uint64_t scratch;
+        struct slice value;
+
+        err = arrow_field_find(values, row, &scratch, &value);
         if (err == ARROW_IS_NULL)
             err = vector_append_null(dictionary);
-        else if (err == 0 || err == TG_INVALID ||
-                 err == TG_LIMIT) /* fails only the rows that use it */
-            err = vector_append_bytes(dictionary, text.data, text.len);
+        else if (err == 0)
+            err = vector_append_bytes(dictionary, value.data, value.len);
         if (others + vector_memory(dictionary) > ARROW_DICTIONARY_BYTES_MAX)
             err = TG_TOO_LARGE;
     }
-    buf_close(&text);
     r->dictionary_bytes = others + vector_memory(dictionary);
     if (err == TG_TOO_LARGE)
         return tg_fail(msg, err, "the dictionaries need over %d MiB; send their columns as strings",
                        ARROW_DICTIONARY_BYTES_MAX >> 20);
-    if (err == TG_UNSUPPORTED)
-        return tg_fail(msg, err, "a dictionary " ARROW_OLD_TIME_ERROR);
     return err == TG_CORRUPT ? malformed(msg, "dictionary") : err;
 }
 

@@ -14,6 +14,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "formats/arrow/arrow_column.h"
 #include "formats/arrow/arrow_reader.h"
 #include "formats/convert/binary_field.h"
 #include "formats/convert/conversion_report.h"
@@ -457,14 +458,11 @@ static int add_row(struct arrow_rows *a, uint32_t row, uint32_t *end)
     return err;
 }
 
-/* Sets a->values for the next `count` rows. The vectors of nested values stay empty. Returns the number of the
- * other vectors. */
-static uint32_t copy_columns(struct arrow_rows *a, uint32_t count)
+/* Sets a->values for the next `count` rows. The vectors of nested values stay empty. Returns false if the strings
+ * of these rows are too many bytes for a batch. */
+static bool copy_columns(struct arrow_rows *a, uint32_t count, size_t *bytes_left)
 {
-    const size_t fields = (size_t)count * a->mapping->field_count;
-    size_t bytes_left = BATCH_BYTES;
-    uint32_t copied = 0;
-
+    *bytes_left = BATCH_BYTES;
     for (uint32_t i = 0; i < a->mapping->field_count; i++) {
         struct source *s = &a->sources[i];
 
@@ -473,15 +471,25 @@ static uint32_t copy_columns(struct arrow_rows *a, uint32_t count)
             a->values[i] = a->prints_nested ? NULL : &s->copied;
             continue;
         }
-        a->values[i] = s->may_copy && arrow_field_copy(s->column, a->row, count, &a->options->zone,
-                                                       &bytes_left, &s->copied)
-                           ? &s->copied
-                           : NULL;
-        copied += a->values[i] != NULL;
+        const enum arrow_copy result =
+            s->may_copy ? arrow_column_copy(s->column, a->row, count, &a->options->zone, bytes_left,
+                                            &s->copied)
+                        : ARROW_NEEDS_TEXT;
+
+        if (result == ARROW_TOO_MANY_BYTES && count > 1)
+            return false;
+        a->values[i] = result == ARROW_COPIED ? &s->copied : NULL;
     }
-    memset(a->begins, 0, fields * sizeof *a->begins);
-    memset(a->ends, 0, fields * sizeof *a->ends);
-    return copied;
+    return true;
+}
+
+/* Whether copy_columns has left nothing to do row by row. */
+static bool is_copied(const struct arrow_rows *a)
+{
+    for (uint32_t i = 0; i < a->mapping->field_count; i++)
+        if (a->values[i] == NULL || a->sources[i].tree != NULL)
+            return false;
+    return true;
 }
 
 static bool has_copies(const struct arrow_rows *a)
@@ -511,7 +519,7 @@ static void print_fields(const struct arrow_rows *a, uint32_t row, uint32_t coun
             buf_append_u8(out, '\t');
         if (a->values[i] == NULL)
             buf_append(out, a->text.data + a->begins[at], a->ends[at] - a->begins[at]);
-        else if (arrow_field_print(a->sources[i].column, a->first_row + row, false, out) > 0)
+        else if (print_source(&a->sources[i], a->first_row + row, out) > 0)
             buf_append_str(out, "\\N");
     }
 }
@@ -542,12 +550,16 @@ static void count_unknown(struct arrow_rows *a, struct field_rows *batch)
 static int add_rows(struct arrow_rows *a, struct field_rows *batch)
 {
     const uint32_t columns = batch->columns;
-    const uint32_t count =
+    uint32_t count =
         (uint32_t)MIN(a->reader.rows - a->row, MIN(a->window, BATCH_FIELDS / columns));
-    const bool is_complete = copy_columns(a, count) == columns;
+    size_t bytes_left;
     uint32_t field = 0;
     int err = 0;
 
+    while (!copy_columns(a, count, &bytes_left))
+        a->window = count /= 2;
+    memset(a->begins, 0, (size_t)count * columns * sizeof *a->begins);
+    memset(a->ends, 0, (size_t)count * columns * sizeof *a->ends);
     batch->ignored = &a->ignored;
     a->first_row = a->row;
 
@@ -555,9 +567,11 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
     buf_clear(&a->literals);
     buf_clear(&a->changes);
     a->nested_bytes = 0;
+    if (is_copied(a))
+        a->row += batch->rows = count;
     for (; err == 0 && batch->rows < count && a->text.len + a->nested_bytes < BATCH_BYTES;
          a->row++) {
-        if (!is_complete && (err = add_row(a, batch->rows, &field)) == ROW_DEFERRED)
+        if ((err = add_row(a, batch->rows, &field)) == ROW_DEFERRED)
             break;
         if (err == 0) {
             batch->rows++;
@@ -573,7 +587,7 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
         err == ROW_DEFERRED && batch->rows < count / 8 && a->nested_bytes < BATCH_BYTES / 8;
     if (err == ROW_DEFERRED) /* such rows may be frequent, and must not keep the batches small */
         err = 0;
-    else
+    else if (batch->rows < count || bytes_left >= BATCH_BYTES / 2)
         a->window = MIN(2 * (batch->rows < count ? batch->rows + 1 : a->window), a->batch_rows);
     batch->values = has_copies(a) ? a->values : NULL;
     batch->text = (const char *)a->text.data;

@@ -2,6 +2,7 @@
 /* Compares the two schemas column by column: by id for types, and by name for fields. */
 #include "formats/convert/load_losses.h"
 
+#include <math.h>
 #include <string.h>
 #include <strings.h>
 
@@ -28,6 +29,17 @@ static bool needs_double(const char *text, size_t len)
            ((double)a.f32 < b.f64 || (double)a.f32 > b.f64);
 }
 
+/* The same for values that came without text. Any but a small integer is assumed to. */
+static bool may_need_double(const struct vector *floats, uint32_t rows)
+{
+    const float *values = (const float *)floats->fixed;
+
+    for (uint32_t row = 0; row < rows; row++)
+        if (!(fabsf(values[row]) <= 0x1p24f) || (float)(int32_t)values[row] != values[row])
+            return true;
+    return false;
+}
+
 void load_losses_add(struct load_losses *losses, const struct row_mapping *mapping,
                      const struct field_rows *rows)
 {
@@ -39,6 +51,10 @@ void load_losses_add(struct load_losses *losses, const struct row_mapping *mappi
         if (target->type.kind != TYPE_FLOAT || !row_target_is_loaded(target))
             continue;
         losses->changed[i] |= target->field < 0 || (uint32_t)target->field >= rows->columns;
+        if (!losses->changed[i] && rows->values != NULL && rows->values[target->field] != NULL) {
+            losses->changed[i] = may_need_double(rows->values[target->field], rows->rows);
+            continue;
+        }
         for (uint32_t row = 0; !losses->changed[i] && row < rows->rows; row++) {
             const size_t at = (size_t)row * rows->columns + (uint32_t)target->field;
 

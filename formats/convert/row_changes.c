@@ -80,13 +80,14 @@ static bool is_allowed_rounding(const struct row_converter *c, enum conversion_c
 /* An empty field that becomes NULL loses nothing. */
 static int report_changes(struct row_converter *c, const struct field_rows *rows)
 {
+    struct buf line = BUF_INIT;
     struct change change;
     int err = c->changes.err;
 
     for (size_t i = 0; i < c->changes.len; i += sizeof change) {
         memcpy(&change, c->changes.data + i, sizeof change);
         const struct row_target *target = &c->mapping->targets[change.target];
-        struct slice text = rows->lines[change.row];
+        struct slice text;
         char scratch[TYPE_TEXT_MAX];
 
         if (c->dropped[change.row] != DROP_NONE)
@@ -94,13 +95,16 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
         if (change.loss.kind != EXPR_LOSS_NONE)
             text = expr_loss_input(change.loss, scratch);
         else if (has_field(c, rows, target->field))
-            text = field_text(c, rows, change.row, target->field);
+            text = given_text(c, rows, change.row, target->field, scratch);
+        else
+            text = field_rows_line(rows, change.row, &line);
         if (err == 0 && text.len > 0 && type_is_nested(target->type))
             err = report_unknown_members(c, &change, text);
         if (text.len > 0 && !is_allowed_rounding(c, change.kind))
             conversion_report_add(c->tally->report, target->name, change.kind, text);
         c->tally->losses.changed[change.target] |= text.len > 0;
     }
+    buf_close(&line);
     buf_clear(&c->changes);
     for (uint32_t i = 0; c->tally->report != NULL && i < rows->change_count; i++) {
         const struct field_change *read = &rows->changes[i];

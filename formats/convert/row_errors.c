@@ -48,18 +48,13 @@ static struct slice source_text(const struct row_converter *c, const struct fiel
                                 uint32_t row, const struct row_target *target,
                                 char scratch[TYPE_TEXT_MAX])
 {
-    const struct vector *copied = copied_values(rows, target->field);
     const struct vector *value =
         target->expr != NULL ? expr_eval(c->mapping->program, target->expr) : NULL;
 
     if (value != NULL && value->width == 0)
         return vector_bytes(value, row);
-    if (copied != NULL && copied->width == 0)
-        return vector_bytes(copied, row);
-    if (copied != NULL && !vector_is_null(copied, row))
-        return slice_of(scratch, type_print(copied->type, vector_fixed(copied, row), scratch));
     if (has_field(c, rows, target->field))
-        return field_text(c, rows, row, target->field);
+        return given_text(c, rows, row, target->field, scratch);
     if (target->is_copy && type_is_number(target->type))
         return field_text(c, rows, row, (int)target->copied);
     return value != NULL ? computed_text(target->expr, value, row, scratch) : slice_str("");

@@ -44,6 +44,21 @@ static inline const struct vector *copied_values(const struct field_rows *rows, 
     return rows->values != NULL && (uint32_t)field < rows->columns ? rows->values[field] : NULL;
 }
 
+/* The field's text, or that of its copied value, which is empty for a NULL. It may be in `scratch`. */
+static inline struct slice given_text(const struct row_converter *c, const struct field_rows *rows,
+                                      uint32_t row, int field, char scratch[TYPE_TEXT_MAX])
+{
+    const struct vector *copied = copied_values(rows, field);
+
+    if (copied == NULL)
+        return field_text(c, rows, row, field);
+    if (vector_is_null(copied, row))
+        return slice_str("");
+    return copied->width == 0
+               ? vector_bytes(copied, row)
+               : slice_of(scratch, type_print(copied->type, vector_fixed(copied, row), scratch));
+}
+
 /* How the load converts text. `tree` and `exact` are as in type_rules. A job reports the members
  * that a STRUCT lacks even if it ignores them; see row_exact_accept_members(). */
 static inline struct type_rules rules_for(const struct row_converter *c,

@@ -4,6 +4,7 @@
 #include "common/base/check.h"
 #include "common/base/utf8.h"
 #include "common/types/type_tree.h"
+#include "formats/arrow/arrow_column.h"
 #include "formats/arrow/arrow_reader.h"
 #include "formats/convert/arrow_rows.h"
 
@@ -19,7 +20,7 @@ static void check_copy(const struct arrow_field *field, uint32_t rows, struct co
     size_t bytes_left = 100000;
 
     vector_init(&copied, type);
-    if (!arrow_field_copy(field, 0, rows, NULL, &bytes_left, &copied))
+    if (arrow_column_copy(field, 0, rows, NULL, &bytes_left, &copied) != ARROW_COPIED)
         rows = 0;
     for (uint32_t row = 0; row < rows; row++) {
         const struct type_rules rules = {.strict = true, .exact = true};

@@ -147,17 +147,17 @@ static void fill_strings(struct sample *s, struct arrow_field *f)
 static void encode_dictionary(struct sample *s, struct arrow_field *f)
 {
     uint8_t *indexes = allocate(s, f->length);
-    struct buf text = BUF_INIT;
 
     for (uint64_t row = 0; row < f->length; row++) {
-        buf_clear(&text);
-        if (arrow_field_print(f, row, false, &text) == ARROW_IS_NULL)
+        uint64_t scratch;
+        struct slice value;
+
+        if (arrow_field_find(f, row, &scratch, &value) == ARROW_IS_NULL)
             assert_int_equal(vector_append_null(&f->dictionary), 0);
         else
-            assert_int_equal(vector_append_bytes(&f->dictionary, buf_cstr(&text), text.len), 0);
+            assert_int_equal(vector_append_bytes(&f->dictionary, value.data, value.len), 0);
         indexes[row] = (uint8_t)below(s, f->length + 1);
     }
-    buf_close(&text);
     f->has_dictionary = true;
     f->type = (struct arrow_type){.kind = ARROW_NUMBER, .width = 1};
     f->values = indexes;
