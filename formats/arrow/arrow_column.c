@@ -604,10 +604,9 @@ static enum arrow_copy copy_scattered(const struct strings *s)
     for (uint32_t i = 0; i < s->count; i++) {
         struct slice value = {0};
         uint64_t computed;
-        const int result =
-            f->type.kind == ARROW_VIEW && !vector_is_null(out, i)
-                ? find_view(f, f->values + (s->row + i) * f->type.width, &value)
-                : arrow_field_find(f, s->row + i, &computed, &value);
+        const int result = f->type.kind == ARROW_VIEW && !vector_is_null(out, i)
+                               ? find_view(f, f->values + (s->row + i) * f->type.width, &value)
+                               : arrow_field_find(f, s->row + i, &computed, &value);
 
         if (result == ARROW_IS_NULL) {
             out->nulls[i] = 1;
@@ -659,7 +658,9 @@ static enum arrow_copy copy_strings(const struct strings *s)
         return result;
     out->rows = s->count;
     out->has_nulls = out->has_nulls && memchr(out->nulls, 1, s->count) != NULL;
-    return out->type.kind == TYPE_VARBINARY || utf8_valid_parts(out->bytes, out->ends, out->rows) ? ARROW_COPIED : ARROW_NEEDS_TEXT;
+    return out->type.kind == TYPE_VARBINARY || utf8_valid_parts(out->bytes, out->ends, out->rows)
+               ? ARROW_COPIED
+               : ARROW_NEEDS_TEXT;
 }
 
 /* ---- Columns ---- */
@@ -683,11 +684,11 @@ enum arrow_copy arrow_column_copy(const struct arrow_field *field, uint64_t row,
         return !field->has_dictionary && copy_nulls(count, out) ? ARROW_COPIED : ARROW_NEEDS_TEXT;
     if (out->width > 0)
         return copy_fixed(field, row, count, zone, out) ? ARROW_COPIED : ARROW_NEEDS_TEXT;
-    return copy_strings(&(struct strings){
-        .field = field,
-        .row = row,
-        .count = count,
-        .limit = out->type.kind == TYPE_STRING ? STRING_BYTES_MAX : out->type.length,
-        .bytes_left = bytes_left,
-        .out = out});
+    return copy_strings(&(struct strings){.field = field,
+                                          .row = row,
+                                          .count = count,
+                                          .limit = out->type.kind == TYPE_STRING ? STRING_BYTES_MAX
+                                                                                 : out->type.length,
+                                          .bytes_left = bytes_left,
+                                          .out = out});
 }

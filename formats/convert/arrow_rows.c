@@ -196,25 +196,6 @@ static bool feeds_date(const struct row_mapping *m, const struct row_field *fiel
            (field->input != NULL && expr_program_casts(m->program, field->input, TYPE_DATE));
 }
 
-/* The only reader of a field's text if that is a stored column other than the delete sign, or NULL. */
-static const struct row_target *only_reader(const struct row_mapping *m, uint32_t field)
-{
-    const struct row_target *found = NULL;
-
-    if (m->program != NULL || m->fields[field].is_sign)
-        return NULL;
-    for (uint32_t i = 0; i < m->target_count; i++) {
-        const struct row_target *t = &m->targets[i];
-
-        if (t->field != (int)field)
-            continue;
-        if (found != NULL || t->is_sign)
-            return NULL;
-        found = t;
-    }
-    return found;
-}
-
 /* An overwrite of the partitions '*' checks whether an offset moves a row (load_slips.h). So the instants
  * of a partition column become text, with the offset of the zone that the stream names, or else as UTC. */
 static void keep_offsets(const struct arrow_rows *a, uint32_t field, struct source *source)
@@ -283,7 +264,7 @@ static int match_columns(struct arrow_rows *a)
         int target = m->fields[i].target;
         const struct arrow_field *column = a->sources[i].column;
         const bool is_boolean = column != NULL && column->value_type.kind == ARROW_BOOL;
-        const struct row_target *reader = column != NULL ? only_reader(m, i) : NULL;
+        const struct row_target *reader = column != NULL ? row_mapping_only_reader(m, i) : NULL;
 
         keep_offsets(a, i, &a->sources[i]);
         /* Unless the load names its zone, the converter takes a copied time for one of the table. */
@@ -550,8 +531,7 @@ static void count_unknown(struct arrow_rows *a, struct field_rows *batch)
 static int add_rows(struct arrow_rows *a, struct field_rows *batch)
 {
     const uint32_t columns = batch->columns;
-    uint32_t count =
-        (uint32_t)MIN(a->reader.rows - a->row, MIN(a->window, BATCH_FIELDS / columns));
+    uint32_t count = (uint32_t)MIN(a->reader.rows - a->row, MIN(a->window, BATCH_FIELDS / columns));
     size_t bytes_left;
     uint32_t field = 0;
     int err = 0;

@@ -415,6 +415,24 @@ const char *row_mapping_digits_column(const struct row_mapping *mapping, uint32_
     return found != NULL && !row_mapping_spells_booleans(mapping, index) ? found->name : NULL;
 }
 
+const struct row_target *row_mapping_only_reader(const struct row_mapping *mapping, uint32_t field)
+{
+    const struct row_target *found = NULL;
+
+    if (mapping->program != NULL || mapping->fields[field].is_sign)
+        return NULL;
+    for (uint32_t i = 0; i < mapping->target_count; i++) {
+        const struct row_target *t = &mapping->targets[i];
+
+        if (t->field != (int)field)
+            continue;
+        if (found != NULL || t->is_sign)
+            return NULL;
+        found = t;
+    }
+    return found;
+}
+
 uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping)
 {
     uint32_t bytes = 0;

@@ -89,6 +89,8 @@ static inline bool row_target_is_loaded(const struct row_target *target)
  * mapping. Fails as expr_program_error; the caller closes `mapping` in either case. */
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg);
+/* The only reader of a field's text if that is a stored column other than the delete sign, or NULL. */
+const struct row_target *row_mapping_only_reader(const struct row_mapping *mapping, uint32_t field);
 /* The size of the rules of one row; 0 if rows have none of their own. */
 uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping);
 /* Whether a JSON or Arrow boolean in this field is the text true or false, rather than 1 or 0. */

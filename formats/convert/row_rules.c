@@ -29,14 +29,20 @@ bool row_rules_omits(const struct vector *rules, uint32_t row, const struct row_
     return target->is_optional && *rule_of(rules, row, target) != target->rule;
 }
 
+static struct slice marks_of(const struct field_rows *rows, uint32_t row)
+{
+    const size_t last = ((size_t)row + 1) * rows->columns - 1;
+
+    return slice_of(rows->text + rows->begins[last], rows->ends[last] - rows->begins[last]);
+}
+
 static void mark_copies(const struct row_mapping *mapping, const struct field_rows *rows,
                         uint32_t row, struct vector *rules)
 {
-    const size_t last = ((size_t)row + 1) * rows->columns - 1;
-    const uint32_t len = rows->ends[last] - rows->begins[last];
+    const struct slice marks = marks_of(rows, row);
 
-    for (uint32_t i = 0; i < len && i + 1 < mapping->target_count; i++) {
-        const int digit = rows->text[rows->begins[last] + i] - '0';
+    for (uint32_t i = 0; i < marks.len && i + 1 < mapping->target_count; i++) {
+        const int digit = marks.data[i] - '0';
 
         *rule_of(rules, row, &mapping->targets[i]) |=
             (uint8_t)(((digit & 1) ? RULE_COPIED : 0) | ((digit & 2) ? RULE_READ : 0));
@@ -58,6 +64,12 @@ int row_rules_fill(const struct row_mapping *mapping, const struct field_rows *r
     vector_clear(rules);
     int err = vector_reserve(rules, rows->rows, (size_t)rows->rows * len);
     for (uint32_t row = 0; err == 0 && row < rows->rows; row++) {
+        /* All rows of one UPDATE have the same marks. */
+        if (row > 0 && !mapping->by_row &&
+            slice_equal(marks_of(rows, row), marks_of(rows, row - 1))) {
+            vector_push_bytes(rules, vector_bytes(rules, row - 1).data, len);
+            continue;
+        }
         vector_push_bytes(rules, common, len);
         if (mapping->marks_copies)
             mark_copies(mapping, rows, row, rules);

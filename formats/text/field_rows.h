@@ -89,7 +89,7 @@ struct field_rows {
     const void *reader;
     const struct field_bad *bad;
     uint32_t bad_count;
-    const struct field_literal *literals; /* ascending by row */
+    const struct field_literal *literals; /* those of each field ascend by row */
     uint32_t literal_count;
     const struct field_change *changes; /* ascending by row, in JSON */
     const struct row_event *events;     /* ascending by row */

@@ -71,7 +71,8 @@ struct load_options {
     char comment[LOAD_COMMENT_MAX];
     char input_digest[INPUT_DIGEST_BYTES]; /* the client's, or "" */
     enum load_format format;
-    bool is_parquet; /* with LOAD_ARROW: a converter makes the stream from each file */
+    bool is_parquet;  /* with LOAD_ARROW: a converter makes the stream from each file */
+    bool has_vectors; /* with LOAD_CSV, whose rules apply: the body is that of vector_rows.h */
     enum load_compression compression;
     bool framed; /* see frame.h; set by the source, not by a header */
     /* If set, the frames of a JSON load hold Avro; see avro_message.h. Set by the source; borrowed. */

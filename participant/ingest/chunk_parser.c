@@ -13,6 +13,7 @@
 #include "common/base/doris_status.h"
 #include "formats/convert/arrow_rows.h"
 #include "formats/convert/json_parser.h"
+#include "formats/convert/vector_rows.h"
 #include "formats/text/csv_splitter.h"
 #include "formats/text/frame.h"
 #include "participant/ingest/load_task.h"
@@ -32,6 +33,7 @@ struct lane {
     struct csv_splitter *csv; /* exactly one of the readers is set */
     struct json_parser *json;
     struct arrow_rows *arrow;
+    struct vector_rows *vectors;
     struct row_mapping own_mapping; /* unless the load's is used */
     struct row_converter converter;
     struct field_rows rows;
@@ -87,6 +89,8 @@ static int open_reader(const struct chunk_parser_options *o, const struct row_ma
     if (hint > 0 && hint + CHUNK_SLACK < chunk && o->file->compression == LOAD_PLAIN &&
         !o->load->is_parquet)
         chunk = (size_t)hint + CHUNK_SLACK;
+    if (o->load->has_vectors)
+        return vector_rows_open(mapping, o->load, chunk, &lane->vectors);
     if (format == LOAD_JSON)
         return json_parser_open(mapping, o->load, chunk, &lane->json);
     if (format == LOAD_ARROW) {
@@ -124,6 +128,7 @@ static void close_lane(struct chunk_parser *p, struct lane *lane)
     csv_splitter_close(lane->csv);
     json_parser_close(lane->json);
     arrow_rows_close(lane->arrow);
+    vector_rows_close(lane->vectors);
     row_converter_close(&lane->converter);
     row_mapping_close(&lane->own_mapping);
     p->lane_count--;
@@ -135,9 +140,10 @@ static void close_lane(struct chunk_parser *p, struct lane *lane)
 static void measure(struct chunk_parser *p, struct lane *lane)
 {
     const struct row_mapping *mapping = lane->converter.mapping;
-    size_t bytes = lane->csv != NULL     ? csv_splitter_memory(lane->csv)
-                   : lane->arrow != NULL ? arrow_rows_memory(lane->arrow)
-                                         : json_parser_memory(lane->json);
+    size_t bytes = lane->csv != NULL       ? csv_splitter_memory(lane->csv)
+                   : lane->arrow != NULL   ? arrow_rows_memory(lane->arrow)
+                   : lane->vectors != NULL ? vector_rows_memory(lane->vectors)
+                                           : json_parser_memory(lane->json);
 
     bytes += expr_program_memory(mapping->program);
     for (uint32_t i = 0; i < mapping->target_count; i++)
@@ -170,9 +176,10 @@ static const struct slice *find_excess_key_copy(const struct field_rows *rows)
 static int parse_batch(void *data)
 {
     struct lane *lane = data;
-    int err = lane->csv != NULL     ? csv_splitter_split(lane->csv, lane->final, &lane->rows)
-              : lane->arrow != NULL ? arrow_rows_split(lane->arrow, lane->final, &lane->rows)
-                                    : json_parser_split(lane->json, lane->final, &lane->rows);
+    int err = lane->csv != NULL       ? csv_splitter_split(lane->csv, lane->final, &lane->rows)
+              : lane->arrow != NULL   ? arrow_rows_split(lane->arrow, lane->final, &lane->rows)
+              : lane->vectors != NULL ? vector_rows_split(lane->vectors, lane->final, &lane->rows)
+                                      : json_parser_split(lane->json, lane->final, &lane->rows);
 
     lane->excess_key_copy = err == 0 && lane->converter.mapping->extra_count > 0
                                 ? find_excess_key_copy(&lane->rows)
@@ -295,9 +302,10 @@ int chunk_parser_parse(struct chunk_parser *parser, struct thread_pool *helpers,
 int chunk_parser_buffer(struct chunk_parser *parser, uint8_t **at, size_t *len)
 {
     struct lane *lane = parser->current;
-    int err = lane->csv != NULL     ? csv_splitter_buffer(lane->csv, at, len)
-              : lane->arrow != NULL ? arrow_rows_buffer(lane->arrow, at, len)
-                                    : json_parser_buffer(lane->json, at, len);
+    int err = lane->csv != NULL       ? csv_splitter_buffer(lane->csv, at, len)
+              : lane->arrow != NULL   ? arrow_rows_buffer(lane->arrow, at, len)
+              : lane->vectors != NULL ? vector_rows_buffer(lane->vectors, at, len)
+                                      : json_parser_buffer(lane->json, at, len);
 
     measure(parser, lane);
     return err;
@@ -311,6 +319,8 @@ void chunk_parser_filled(struct chunk_parser *parser, size_t n)
         csv_splitter_filled(lane->csv, n);
     else if (lane->arrow != NULL)
         arrow_rows_filled(lane->arrow, n);
+    else if (lane->vectors != NULL)
+        vector_rows_filled(lane->vectors, n);
     else
         json_parser_filled(lane->json, n);
 }

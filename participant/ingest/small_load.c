@@ -3,6 +3,7 @@
 #include "participant/ingest/small_load.h"
 
 #include "common/base/knob.h"
+#include "formats/convert/vector_rows.h"
 #include "participant/ingest/tablet_router.h"
 #include <string.h>
 #include <strings.h>
@@ -94,6 +95,8 @@ static uint64_t count_byte(struct slice text, int byte)
  * cost that does not depend on the table. */
 static uint64_t most_rows(const struct load_options *options, struct slice body)
 {
+    if (options->has_vectors)
+        return vector_rows_count(body);
     return 1 + (options->format == LOAD_CSV ? count_byte(body, options->line_delimiter.bytes[0])
                                             : count_byte(body, '{') + count_byte(body, '\n'));
 }

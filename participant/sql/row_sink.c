@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rows are formatted as the CSV of a read, so that values are converted exactly as in any load.
+/* The rows become the body of a load (vector_rows.h), so that values are converted exactly as in any other.
  *
  * A load has a thread of its own from its admission on, and never waits for a statement's thread other
  * than its producer. So the two cannot deadlock. It commits only after the end of its input, which only
@@ -16,6 +16,7 @@
 #include "common/base/knob.h"
 #include "common/base/thread_pool.h"
 #include "common/catalog/column_time.h"
+#include "formats/convert/vector_rows.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/sql/key_check.h"
 #include "participant/sql/sql_reads.h"
@@ -32,9 +33,9 @@ struct row_sink {
     struct row_buffer constants; /* the fields that follow the statement's in every row */
     struct vector *all;          /* borrows the vectors of both */
     bool needs_own_load;
-    struct buf names; /* the header `columns` */
-    struct result_writer writer;
-    struct buf csv; /* not yet in the queue */
+    struct buf names;  /* the header `columns` */
+    struct buf body;   /* not yet in the queue */
+    size_t text_bytes; /* the least size of all rows as text */
     bool has_rows, has_started;
     uint64_t rejected; /* final before the input ends */
     uint64_t refusals; /* likewise */
@@ -161,9 +162,6 @@ static const char *header(void *data, const char *name)
     const struct row_sink_options *o = &s->options;
     const char *const headers[][2] = {{"label", o->label},
                                       {"columns", (const char *)s->names.data},
-                                      {"column_separator", ","},
-                                      {"enclose", "\""},
-                                      {"trim_double_quotes", "true"},
                                       {"strict_mode", flag(!o->lenient)},
                                       {"exact", o->takes_default && !o->lenient ? NULL : "false"},
                                       {"timezone", o->has_stored_keys ? NULL : s->ctx->zone.name},
@@ -188,6 +186,7 @@ static bool set_options(struct row_sink *s)
     if (err != 0)
         return sql_fail(s->ctx, tg_cause(err, &msg), "%s", doris_reason(msg.text));
     load->sender = SENDER_STATEMENT;
+    load->has_vectors = true;
     load->zero_is_auto = o->generates_for_zero;
     load->is_sql = !o->has_stored_keys; /* stored text may exceed its declared length */
     load->marks_copies = o->copied != NULL;
@@ -210,7 +209,7 @@ static bool collect(struct row_sink *s)
                (const char *)s->names.data);
     const bool has_result = sql_check(s->ctx, form.err) &&
                             sql_txn_collect(s->work, o->table, buf_slice(&form), &s->load_options,
-                                            buf_slice(&s->csv), &s->result);
+                                            buf_slice(&s->body), &s->result);
     buf_close(&form);
     return has_result;
 }
@@ -218,7 +217,7 @@ static bool collect(struct row_sink *s)
 static bool start(struct row_sink *s, bool has_all_rows)
 {
     const struct sql_table *table = s->options.table;
-    const uint64_t size_hint = has_all_rows ? s->csv.len : 0;
+    const uint64_t size_hint = has_all_rows ? s->body.len : 0;
 
     s->request =
         (struct load_request){.activity = activity_current(),
@@ -308,40 +307,18 @@ static bool send_rows(struct row_sink *s, bool is_last)
 {
     if (!s->has_started && !start(s, is_last))
         return false;
-    for (size_t at = 0; at < s->csv.len; at += BODY_CHUNK_BYTES) {
-        const size_t len = MIN(s->csv.len - at, BODY_CHUNK_BYTES);
+    for (size_t at = 0; at < s->body.len; at += BODY_CHUNK_BYTES) {
+        const size_t len = MIN(s->body.len - at, BODY_CHUNK_BYTES);
 
-        if (body_queue_push(&s->queue, s->csv.data + at, len) && wait_for_load(s, true)) {
+        if (body_queue_push(&s->queue, s->body.data + at, len) && wait_for_load(s, true)) {
             const bool has_committed_early = sql_check(s->ctx, 0) && check_load(s);
 
             TG_CHECK(!has_committed_early);
             return false;
         }
     }
-    buf_clear(&s->csv);
+    buf_clear(&s->body);
     return sql_check(s->ctx, 0);
-}
-
-static void open_writer(struct row_sink *s, const struct vector *columns)
-{
-    const struct schema *schema = &s->options.table->pinned.point.schema;
-    struct result_column types[COLUMNS_MAX + 1] = {{0}};
-
-    /* Text and binary values keep their bytes, so the target decides in which form they are written. */
-    for (uint32_t i = 0; i < s->options.column_count; i++) {
-        const struct column_type target = schema->columns[s->options.columns[i]].type;
-
-        types[i].type = columns[i].type;
-        if (columns[i].width == 0)
-            types[i].type.kind = target.kind == TYPE_VARBINARY ? TYPE_VARBINARY : TYPE_STRING;
-    }
-    for (uint32_t i = 0; i < s->constants.column_count; i++)
-        types[s->options.column_count + i].type = s->constants.columns[i].type;
-    sql_check(s->ctx, result_writer_open(&s->writer, RESULT_CSV, types,
-                                         s->options.column_count + s->constants.column_count));
-    /* A byte order mark, so that the first value is not taken for a file signature. */
-    buf_append_str(&s->csv, "\xef\xbb\xbf");
-    s->has_rows = true;
 }
 
 /* Returns the statement's vectors followed by the constants, which are repeated for at least `rows`. */
@@ -362,23 +339,29 @@ static const struct vector *with_constants(struct row_sink *s, const struct vect
     return s->all;
 }
 
+/* A transaction does not know the keys of a write that has begun to stream, and so refuses more reads after
+ * it. Users can tell the size of their rows only as text. */
+static bool is_time_to_send(const struct row_sink *s)
+{
+    if (s->has_started)
+        return s->body.len >= BODY_CHUNK_BYTES;
+    return s->work->txn != NULL ? s->text_bytes >= SMALL_WRITE_BYTES
+                                : s->body.len >= KNOB(SMALL_WRITE_BYTES);
+}
+
 bool row_sink_push(struct row_sink *s, const struct vector *columns, uint32_t rows)
 {
-    /* A transaction does not know the keys of a larger write, and so refuses more reads after it. */
-    const size_t small_bytes = s->work->txn != NULL ? SMALL_WRITE_BYTES : KNOB(SMALL_WRITE_BYTES);
-
     for (uint32_t i = 0; i < s->options.column_count && !s->options.has_stored_keys; i++)
         sql_check_timestamps(s->ctx,
                              &s->options.table->pinned.point.schema.columns[s->options.columns[i]],
                              &columns[i], rows);
     if (s->constants.column_count > 0 && s->ctx->err == 0)
         columns = with_constants(s, columns, rows);
-    if (rows > 0 && !s->has_rows)
-        open_writer(s, columns);
+    s->has_rows |= rows > 0;
     for (uint32_t row = 0; row < rows && s->ctx->err == 0;) {
-        row += result_writer_rows(&s->writer, columns, row, rows, NULL, &s->csv);
-        if (sql_check(s->ctx, s->csv.err) &&
-            s->csv.len >= (s->has_started ? BODY_CHUNK_BYTES : small_bytes))
+        row += vector_rows_write(columns, s->options.column_count + s->constants.column_count, row,
+                                 rows, &s->body, &s->text_bytes);
+        if (sql_check(s->ctx, s->body.err) && is_time_to_send(s))
             send_rows(s, false);
     }
     return s->ctx->err == 0;
@@ -558,11 +541,10 @@ void row_sink_close(struct row_sink *s)
     }
     load_options_close(&s->load_options);
     key_check_close(&s->keys);
-    result_writer_close(&s->writer);
     row_buffer_close(&s->constants);
     memory_free(s->all);
     buf_close(&s->names);
-    buf_close(&s->csv);
+    buf_close(&s->body);
     pthread_cond_destroy(&s->changed);
     pthread_mutex_destroy(&s->lock);
     free(s);

@@ -110,11 +110,13 @@ static __int128 power_of_ten(int exponent)
 
 static __int128 any_integer(struct sample *s)
 {
-    const __int128 near = below(s, 2) ? (__int128)1 << below(s, 127) : power_of_ten((int)below(s, 39));
+    const __int128 near =
+        below(s, 2) ? (__int128)1 << below(s, 127) : power_of_ten((int)below(s, 39));
 
     if (below(s, 2))
         return (below(s, 2) ? near : -near) + (int)below(s, 3) - 1;
-    return ((int64_t)random_u64(&s->random.source) >> below(s, 64)) * power_of_ten((int)below(s, 19));
+    return ((int64_t)random_u64(&s->random.source) >> below(s, 64)) *
+           power_of_ten((int)below(s, 19));
 }
 
 static double any_real(struct sample *s)
@@ -167,8 +169,8 @@ static void fill_fixed(struct sample *s, const struct arrow_type *type, uint8_t 
 
 static void fill_strings(struct sample *s)
 {
-    static const char *const TEXTS[] = {"",    "a",    "é",        " 7 ",          "\\N",
-                                        "\xA9", "a\xC3", "twelve bytes", "thirteen bytes", "日本"};
+    static const char *const TEXTS[] = {
+        "", "a", "é", " 7 ", "\\N", "\xA9", "a\xC3", "twelve bytes", "thirteen bytes", "日本"};
     struct arrow_field *f = &s->field;
     uint32_t end = 3; /* as in a slice */
 
