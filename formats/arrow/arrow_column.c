@@ -167,7 +167,7 @@ struct number {
 static const double POWERS[] = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
                                 1e8,  1e9,  1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
                                 1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
-enum { POWER_MAX = sizeof POWERS / sizeof *POWERS - 1 };
+enum { POWER_MAX = sizeof POWERS / sizeof *POWERS - 1, FLOAT_POWER_MAX = 10 /* likewise */ };
 
 static double load_real(const struct arrow_type *type, const uint8_t *from)
 {
@@ -264,20 +264,21 @@ static bool real_of_number(struct number number, bool is_double, double *real)
 {
     const int64_t integers_end = INT64_C(1) << (is_double ? DBL_MANT_DIG : FLT_MANT_DIG);
     const int64_t fractions_end = (int64_t)TYPE_POW10[is_double ? DBL_DIG : FLT_DIG];
+    const int scale_max = is_double ? POWER_MAX : FLOAT_POWER_MAX;
 
-    if (number.digits < -INT64_MAX || number.digits > INT64_MAX || number.scale > POWER_MAX)
-        return false;
-    int64_t digits = (int64_t)number.digits;
+    for (;; number.digits /= 10, number.scale--) {
+        const int64_t end = number.scale == 0 ? integers_end + 1 : fractions_end;
 
-    for (; llabs(digits) >= fractions_end && number.scale > 0 && digits % 10 == 0; number.scale--)
-        digits /= 10;
-    if (llabs(digits) >= (number.scale == 0 ? integers_end + 1 : fractions_end))
-        return false;
-    if (is_double)
-        *real = (double)digits / POWERS[number.scale];
-    else
-        *real = (double)((float)digits / (float)POWERS[number.scale]);
-    return is_double || number.scale <= 10; /* the last power that a float holds exactly */
+        if (number.digits > -end && number.digits < end && number.scale <= scale_max)
+            break;
+        if (number.scale == 0 || number.digits % 10 != 0)
+            return false;
+    }
+    const int64_t digits = (int64_t)number.digits;
+
+    *real = is_double ? (double)digits / POWERS[number.scale]
+                      : (double)((float)digits / (float)POWERS[number.scale]);
+    return true;
 }
 
 static bool convert_to_real(const struct tile *t)

@@ -57,7 +57,8 @@ static unsigned expect(struct buf *body, struct column_type type, size_t chunk_b
     struct buf seen = BUF_INIT;
     unsigned batches = 0;
 
-    assert_int_equal(vector_rows_open(&mapping, &(struct load_options){0}, chunk_bytes, &reader), 0);
+    assert_int_equal(vector_rows_open(&mapping, &(struct load_options){0}, chunk_bytes, &reader),
+                     0);
     for (size_t at = 0, len; at < body->len;) {
         struct field_rows batch;
         uint8_t *to;
@@ -93,13 +94,16 @@ static void test_any_chunk_gives_the_same_rows(void **state)
         for (size_t i = 0; i < 1200; i++) {
             const bool is_bad = i % 500 == 3;
 
-            assert_int_equal(vector_append_bytes(&column, is_bad ? "\xFF" : text, is_bad ? 1 : i / 2),
-                             0);
+            assert_int_equal(
+                vector_append_bytes(&column, is_bad ? "\xFF" : text, is_bad ? 1 : i / 2), 0);
             if (i % 7 == 1) { /* it keeps its bytes, as in the result of an expression */
                 assert_int_equal(vector_use_nulls(&column), 0);
                 column.nulls[i] = 2;
             }
-            buf_printf(&expected, "%.*s ", (int)(i % 7 == 1 ? 4 : is_bad ? 1 : i / 2),
+            buf_printf(&expected, "%.*s ",
+                       (int)(i % 7 == 1 ? 4
+                             : is_bad   ? 1
+                                        : i / 2),
                        i % 7 == 1 ? "NULL"
                        : is_bad   ? "!"
                                   : text);
