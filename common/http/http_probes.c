@@ -6,6 +6,7 @@
 #include "common/http/http_probes.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -41,13 +42,23 @@ static void respond(struct http_exchange *exchange, bool ok, const char *text, c
     buf_close(&body);
 }
 
-static void respond_starting(struct http_exchange *exchange, const char *reason)
+/* By the header, a client notices that it is newer than the cluster. */
+static void respond_live(struct http_exchange *exchange, uint32_t supported_level)
+{
+    char header[64];
+
+    snprintf(header, sizeof header, "X-Tidegate-Supported-Level: %" PRIu32 "\r\n", supported_level);
+    respond(exchange, true, "live", header);
+}
+
+static void respond_starting(struct http_exchange *exchange, const char *reason,
+                             uint32_t supported_level)
 {
     struct tg_errmsg msg;
 
     tg_fail(&msg, TG_BUSY, "this node is starting: %s", reason);
     if (is_get(exchange, "/api/live"))
-        respond(exchange, true, "live", NULL);
+        respond_live(exchange, supported_level);
     else
         respond(exchange, false, msg.text, "X-Tidegate-Starting: true\r\nRetry-After: 1\r\n");
 }
@@ -68,10 +79,10 @@ static void on_request(void *ctx, struct http_exchange *exchange)
     struct http_probes *probes = ctx;
 
     if (probes->starting != NULL) {
-        respond_starting(exchange, probes->starting);
+        respond_starting(exchange, probes->starting, probes->supported_level(probes->data));
     } else if (is_get(exchange, "/api/live")) {
         http_exchange_access(exchange)->action = "/api/live";
-        respond(exchange, true, "live", NULL);
+        respond_live(exchange, probes->supported_level(probes->data));
     } else if (is_get(exchange, "/api/ready")) {
         http_exchange_access(exchange)->action = "/api/ready";
         respond_ready(probes, exchange);
@@ -112,6 +123,7 @@ void http_probes_serve(struct http_probes *probes, const struct http_server_hand
 
 struct http_background {
     const char *reason;
+    uint32_t supported_level;
     struct loop *loop;
     struct http_server *server;
     struct thread_pool *thread;
@@ -123,7 +135,7 @@ static void background_on_request(void *ctx, struct http_exchange *exchange)
 {
     const struct http_background *background = ctx;
 
-    respond_starting(exchange, background->reason);
+    respond_starting(exchange, background->reason, background->supported_level);
 }
 
 static void background_run(void *loop)
@@ -162,6 +174,7 @@ static struct http_background *background_open(const struct http_probes *probes,
                                                   .ctx = background};
 
     background->reason = reason;
+    background->supported_level = probes->supported_level(probes->data);
     background->end = (struct loop_call){.run = background_on_end, .data = background};
     if (loop_open(&background->loop, NULL) != 0)
         return background;

@@ -11,7 +11,7 @@
 
 struct http_background;
 
-/* The owner sets the first five members and zeroes the rest, of which it may read the next
+/* The owner sets the first six members and zeroes the rest, of which it may read the next
  * three. */
 struct http_probes {
     /* Returns NULL if the node is ready, or else the reason. */
@@ -20,6 +20,8 @@ struct http_probes {
     bool (*is_busy)(void *data);
     bool (*is_alone)(void *data); /* see struct drain */
     void (*drained)(void *data);  /* the node must stop */
+    /* The highest feature level that the node and the others that it knows support. */
+    uint32_t (*supported_level)(void *data);
     void *data;
 
     struct http_server *server; /* closed by the owner, after http_probes_close */

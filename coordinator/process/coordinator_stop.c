@@ -3,6 +3,7 @@
  * (common/http/http_probes.h). Then the ports close, then Raft, failing pending proposals, and
  * finally the remaining components. */
 #include "common/base/log.h"
+#include "coordinator/leader/health/feature_level.h"
 #include "coordinator/leader/health/ready_check.h"
 #include "coordinator/process/coordinator_parts.h"
 
@@ -199,6 +200,15 @@ static void on_drained(void *data)
     coordinator_stop(data, 0);
 }
 
+static uint32_t supported_level(void *data)
+{
+    const struct coordinator *c = data;
+    const struct consensus *consensus = c->core.dispatch.consensus;
+
+    return consensus != NULL ? feature_level_of_participants(consensus_state(consensus))
+                             : FEATURE_LEVEL_MAX;
+}
+
 void coordinator_init_probes(struct coordinator *c)
 {
     c->readiness.grace_ms = READINESS_GRACE_MS;
@@ -206,6 +216,7 @@ void coordinator_init_probes(struct coordinator *c)
                                      .is_busy = is_busy,
                                      .is_alone = is_alone,
                                      .drained = on_drained,
+                                     .supported_level = supported_level,
                                      .data = c};
 }
 

@@ -496,6 +496,12 @@ static bool is_alone(void *data)
     return registration_is_alone(p->core.registration);
 }
 
+static uint32_t supported_level(void *data)
+{
+    (void)data;
+    return FEATURE_LEVEL_MAX;
+}
+
 static int open_http(struct participant *p, struct tg_errmsg *msg)
 {
     p->connections = fd_limit_apply(
@@ -516,6 +522,7 @@ static int open_http(struct participant *p, struct tg_errmsg *msg)
                                      .is_busy = is_busy,
                                      .is_alone = is_alone,
                                      .drained = stop,
+                                     .supported_level = supported_level,
                                      .data = p};
     int err = http_probes_open(&p->probes, p->loop, &http, msg);
     return err != 0 ? tg_wrap(msg, err, "http port %u", http.port) : 0;

@@ -31,7 +31,8 @@ def draining_cluster(cluster, count, participants=None):
 
 def wait_unready(node, reason):
     wait_until(f"{node} says: {reason}", lambda: reason in node.why_unready())
-    assert tide.request(node.http, "GET", "/api/live", auth=None).status == 200
+    live = tide.request(node.http, "GET", "/api/live", auth=None)
+    assert (live.status, live.headers["x-tidegate-supported-level"]) == (200, "6")
 
 
 def wait_stopped(node):

@@ -4,6 +4,15 @@
 
 #include <sys/param.h>
 
+uint32_t feature_level_of_participants(const struct state *state)
+{
+    uint32_t level = FEATURE_LEVEL_MAX;
+
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        level = MIN(level, state->participants.list[i].feature_level);
+    return level;
+}
+
 uint32_t feature_level_accepted(const struct state *state, const struct peer_table *peers,
                                 uint64_t self, uint32_t own_level, uint64_t now_us)
 {
@@ -20,9 +29,7 @@ uint32_t feature_level_accepted(const struct state *state, const struct peer_tab
             return 0;
         level = MIN(level, peer_table_find(peers, id)->feature_level);
     }
-    for (uint32_t i = 0; i < state->participants.count; i++)
-        level = MIN(level, state->participants.list[i].feature_level);
-    return level;
+    return MIN(level, feature_level_of_participants(state));
 }
 
 uint32_t feature_level_confirmed(struct feature_level_candidate *candidate, uint32_t accepted,
