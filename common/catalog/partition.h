@@ -81,8 +81,17 @@ RECORD_DECLARE(clustering, CLUSTERING_FIELDS);
     F(ADDED(BOOL), rebucketed) /* version `created` copied the rows of its predecessor into it */  \
     F(ADDED(UINT(partition_id)), origin) /* if rebucketed, from level 2; also in read points */    \
     /* The last `dropped` that was undone and was not itself a restore, or 0. From level 3. */     \
-    F(ADDED(UINT(version_t)), undone_drop)
+    F(ADDED(UINT(version_t)), undone_drop)                                                         \
+    /* If a load has created it: the next transaction id when a load last asked for it. */         \
+    F(SINCE(6, UINT(txn_id)), wanted_below)
 RECORD_DECLARE(partition, PARTITION_FIELDS);
+
+/* Whether a load has created the partition, and no version has changed it yet. Only transactions below
+ * `wanted_below` get it in their plans. It is removed once none of those can write it. */
+static inline bool partition_is_provisional(const struct partition *partition)
+{
+    return partition->wanted_below != 0 && partition->changed == 0 && partition->dropped == 0;
+}
 
 /* The id that the partition had before any rebucketing. No version has two partitions of one origin. */
 static inline partition_id partition_origin(const struct partition *partition)

@@ -226,7 +226,9 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     /* The bound is a version that an earlier table of the name had too. */                       \
     F(ADDED(BOOL), is_ambiguous)                                                                  \
     /* The request's transaction if it writes the table, or 0. `version` is then its base. */     \
-    F(ADDED(UINT(txn_id)), txn)
+    F(ADDED(UINT(txn_id)), txn)                                                                   \
+    /* with_changes, if an ALTER TABLE was ever undone: next_column_id at `after`. */             \
+    F(ADDED(UINT(uint32_t)), first_added_column)
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

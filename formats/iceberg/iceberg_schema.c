@@ -326,6 +326,35 @@ const char *iceberg_schema_conflict(const struct iceberg_contents *contents,
     return NULL;
 }
 
+static bool has_file_in_schema(const struct iceberg_contents *contents)
+{
+    for (uint32_t i = 0; i < contents->partition_count; i++)
+        for (uint32_t j = 0; j < contents->partitions[i].file_count; j++)
+            if (contents->partitions[i].files[j].schema == contents->schema)
+                return true;
+    return false;
+}
+
+/* The fields keep their places, which are those of the printed schema. Only the current schema has them,
+ * so their names are free unless a file was written in it. */
+void iceberg_schema_forget_undone(struct iceberg_contents *contents, uint32_t first)
+{
+    if (contents->next_column_id <= first)
+        return;
+    const bool are_in_files = has_file_in_schema(contents);
+
+    for (uint32_t i = 0; i < contents->field_count; i++) {
+        struct iceberg_field *field = &contents->fields[i];
+
+        if (field->column < first)
+            continue;
+        field->column = 0;
+        if (!are_in_files)
+            field->name[0] = '\0';
+    }
+    contents->next_column_id = first;
+}
+
 int iceberg_schema_evolve(struct iceberg_state *state, struct iceberg_contents *contents,
                           const struct schema *schema, uint32_t **ids, const char **cause)
 {
@@ -357,7 +386,7 @@ int iceberg_schema_evolve(struct iceberg_state *state, struct iceberg_contents *
 
         while (at < count && (fields[at].id != old->id || strcmp(fields[at].name, old->name) != 0))
             at++;
-        if (at == count)
+        if (at == count && old->name[0] != '\0')
             *ICEBERG_APPEND(contents->former, contents->former_count) = *old;
     }
     for (uint32_t i = 0; i < count; i++)

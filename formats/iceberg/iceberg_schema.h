@@ -5,6 +5,9 @@
 
 #include "formats/iceberg/iceberg_state.h"
 
+/* Call it before iceberg_schema_evolve if the columns from the id `first` on were added after the version of
+ * `contents`. Any that it has all the same were undone, and others may have their ids by now. */
+void iceberg_schema_forget_undone(struct iceberg_contents *contents, uint32_t first);
 /* Gives `contents` the visible columns of `schema`, in their declared order, and adds its Iceberg schema to
  * the state. Sets *cause to a column for which the live partitions must be rewritten, or to NULL. Sets *ids,
  * which the caller frees, to the ids of all columns and of the other nodes of their types, in preorder.

@@ -535,6 +535,11 @@ int lake_step_run(struct lake_step *step)
     TG_CHECK(point->version >= contents->version && point->schema.ttl.seconds == 0);
     TG_CHECK(changes == NULL ||
              (changes->after == contents->version && changes->version == point->version));
+    if (changes != NULL && changes->schema.id != point->schema.id)
+        return tg_fail(step->msg, TG_STALE, "an ALTER TABLE of %s.%s was undone during the round",
+                       step->round->db, step->round->table);
+    if (changes != NULL && changes->first_added_column != 0)
+        iceberg_schema_forget_undone(contents, changes->first_added_column);
     const uint64_t id_base = step->erase_mode == LAKE_ERASE_AS_MERGE ? ICEBERG_MERGE_BASE : 0;
     struct lake_work *w = open_work(step, id_base + point->version, point->time_us);
     w->files.has_keys = point->schema.key_model != KEY_DUPLICATE;

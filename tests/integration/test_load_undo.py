@@ -2,6 +2,7 @@
 """`tidegate load` undoes its CREATE TABLE or ALTER TABLE after an abort (docs/guide/loading.md)."""
 
 import contextlib
+import datetime
 import itertools
 import json
 import os
@@ -10,7 +11,8 @@ import subprocess
 import pytest
 
 import tide
-from export_history import DatabaseExport
+from export_history import DatabaseExport, Export
+from iceberg_table import canonical
 
 NUMBERS = itertools.count()
 WIDER = "k,v,extra\n2,-0.5,x\n"
@@ -94,13 +96,81 @@ def test_rejected_file_does_not_widen_the_table(db):
     db.load("k,v\n1,10\n", "--create")
     before = db.definition()
     output = db.rejected(WIDER, "--create", "--evolve")
-    assert f"Undid the ALTER TABLE of {db.name}.t by restoring version 1." in output
-    assert "the loads up to version 1 can no longer be reverted" in output
+    assert f"Undid the ALTER TABLE of {db.name}.t" in output
     assert (db.definition(), db.rows()) == (before, [["1", "10"]])
     # Only a statement of the command itself is undone.
     assert "Undid" not in db.rejected("k,v\n2,20\n", "--create", "--evolve")
     db.load(WIDER, "--evolve")
     assert db.rows() == [["1", "10.0", "\\N"], ["2", "-0.5", "x"]]
+
+
+@pytest.mark.parametrize("key", [[], ["--key=k"]])
+def test_loads_before_a_rejected_file_can_be_reverted(db, key):
+    db.load("k,v\n1,10\n", "--create", *key)
+    db.load("k,v\n5,50\n")
+    db.rejected(WIDER, "--evolve")
+    db.rejected("k,v,other\n2,20,3\n", "--evolve")
+    feed = tide.request(db.c.address(), "GET", f"/api/{db.name}/t/_changes?after=2")
+    assert (feed.status, feed.body) == (200, b"")
+    db.load("k,v,extra\n2,20,7\n", "--evolve")
+    db.sql("REVERT TABLE t VERSION 2")
+    assert db.rows() == [["1", "10", "\\N"], ["2", "20", "7"]]
+
+
+@pytest.mark.long
+def test_revert_crosses_the_undo_of_the_previous_level(tmp_path):
+    with tide.Cluster(1, 1, [*tide.WAIT_VISIBLE, "hold_feature_level=true"]) as c:
+        db = Database(c, tmp_path)
+        db.load("k,v\n1,10\n", "--create", "--key=k")
+        db.load("k,v\n1,11\n5,50\n")
+        assert "Undid" in db.rejected(WIDER, "--evolve")
+        db.load("k,v\n6,60\n")
+        assert "restored the table" in c.sql("REVERT TABLE t VERSION 2", db.name, fails=True)
+        c.coordinators[0].stop()
+        c.coordinators[0].set_option("hold_feature_level", "false")
+        c.start_stopped()
+        c.wait_ready()
+        tide.wait_until("the level rises", lambda: c.leader().metric("tidegate_feature_level") >= 6)
+        db.sql("REVERT TABLE t VERSION 2")
+        assert db.rows() == [["1", "10"], ["6", "60"]]
+
+
+def days(first, count):
+    start = datetime.date(first, 1, 1)
+    return "".join(f"{start + datetime.timedelta(i)},1\n" for i in range(count))
+
+
+def test_refused_loads_leave_no_partitions(db):
+    db.create().sql(
+        "CREATE TABLE t (day DATE NOT NULL, v INT) DUPLICATE KEY(day) "
+        f"{DAILY} DISTRIBUTED BY HASH(day) BUCKETS 1"
+    )
+    db.sql("ALTER TABLE t ADD PARTITION mine VALUES [('1970-01-05'), ('1970-01-06'))")
+    db.load("day,v\n2026-01-01,1\n")
+    before = db.definition()
+    commas = {"column_separator": ","}
+
+    db.rejected("day,v\n" + days(1970, 30))
+    assert db.definition() == before
+    refused = db.c.load("t", days(1970, 5000), commas, db=db.name)
+    assert "would exceed 4096 partitions" in refused["Message"]
+    assert db.definition() == before
+    txn = db.c.two_phase({"txn_operation": "begin", "timeout": "2"}, db=db.name)["txn_id"]
+    joined = commas | {"txn_id": str(txn), "two_phase_commit": "true"}
+    db.c.load_ok("t", days(1970, 3), joined, db=db.name)
+    tide.wait_until("the transaction times out", lambda: db.definition() == before)
+    db.load("day,v\n" + days(1970, 2))
+    assert len(db.rows()) == 3
+
+
+def test_partition_stays_for_a_load_that_shares_it(db):
+    db.create().sql(f"CREATE TABLE t (day DATE NOT NULL, v INT) DUPLICATE KEY(day) {DAILY}")
+    with db.rejected_later("day,v\n2026-01-02,1\n2026-01-03,1\n"):
+        headers = {"two_phase_commit": "true", "label": "good"}
+        db.c.load_ok("t", "2026-01-02\t2\n", headers, db=db.name)
+    db.c.two_phase({"txn_operation": "commit", "label": "good"}, db=db.name)
+    assert db.rows() == [["2026-01-02", "2"]]
+    assert len(db.sql("SHOW PARTITIONS FROM t")) == 1
 
 
 def test_partitions_of_the_aborted_load_do_not_prevent_it(db):
@@ -206,8 +276,57 @@ def test_export_of_the_database_follows(db):
     assert "Dropped" in output[0]
     db.load("k,v\n1,10\n", "--create")
     export.wait(other=0, t=10)
-    with db.rejected_later(WIDER, "--evolve") as output:
-        wait_exported(2)
-    assert "Undid" in output[0]
+    assert "Undid" in db.rejected(WIDER, "--evolve")
     wait_exported(3)
     export.wait(other=0, t=10)
+
+
+@pytest.mark.long
+@pytest.mark.parquet
+def test_export_rewrites_nothing(shared, tmp_path):
+    db = Database(shared, tmp_path)
+    db.name = "d"
+    db.create()
+    export = Export(shared, "t", "(k INT, v INT) UNIQUE KEY(k)").start()
+    other = Export(shared, "other", "(k INT, v INT) UNIQUE KEY(k)").start()
+    export.insert(range(16))
+    files = set(export.wait().data_files(1))
+
+    def alter(clauses):
+        made = db.c.sql(f"ALTER TABLE t {clauses}", "d")
+        return f"table_id={made['table_id']}&version={made['table_version']}"
+
+    def undo(statement):
+        response = tide.request(db.c.address(), "POST", f"/api/d/t/_undo_ddl?{statement}")
+        return json.loads(response.body)["data"]["action"]
+
+    def fields():
+        metadata = export.wait().metadata
+        [schema] = [
+            s for s in metadata["schemas"] if s["schema-id"] == metadata["current-schema-id"]
+        ]
+        return {field["name"]: (field["id"], field["type"]) for field in schema["fields"]}
+
+    # The export waits for the load, while another makes two rounds, so it never has the fraction.
+    with db.rejected_later(WIDER, "--evolve"):
+        for key in range(2):
+            other.insert([key])
+            other.wait()
+        assert int(export.job()["Version"]) == 1
+    assert fields() == {"k": (1, "int"), "v": (2, "int")}
+
+    # It has published a column, and next sees another with the same id.
+    statement = alter("MODIFY COLUMN v BIGINT, ADD COLUMN extra INT")
+    assert fields()["extra"] == (3, "int")
+    export.sql("PAUSE EXPORT @")
+    assert undo(statement) == "drop_columns"
+    statement = alter("ADD COLUMN other INT")
+    export.sql("RESUME EXPORT @")
+    assert fields() == {"k": (1, "int"), "v": (2, "long"), "other": (4, "int")}
+    assert undo(statement) == "alter"
+    assert list(fields()) == ["k", "v"]
+
+    db.load("k,v,extra,other\n99,1,x,y\n", "--evolve")
+    table = export.wait()
+    assert files < set(table.data_files(9))
+    assert table.read(9) == canonical(export.scan(9))

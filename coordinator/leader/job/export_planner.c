@@ -11,7 +11,10 @@
 #include "coordinator/leader/job/database_export.h"
 #include "coordinator/leader/job/export_withdrawal.h"
 #include "coordinator/machine/apply/exports.h"
+#include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/erasure.h"
+#include "coordinator/machine/state/table_schemas.h"
+#include "coordinator/machine/state/undone_alter.h"
 
 enum {
     /* A new leader runs a round of every export. Those without a new version let others pass for so long. */
@@ -23,6 +26,8 @@ enum {
     /* The longest interval between the rounds of a database export, once its list of stale tables has changed. */
     STALE_INTERVAL_MS = 30000,
     FAILED_REST_FACTOR_MAX = 20,
+    UNDO_WAIT_MS_MAX = 300000,
+    UNDO_GAP_MS = 1000, /* from an ALTER TABLE to its load, and from the abort to the undo */
     RESTART_REPORT_MS = 3600 * 1000 /* long enough for the alert to fire */
 };
 
@@ -209,6 +214,33 @@ static bool is_idle(const struct job_view *view, const struct job_planner *plann
     return planner->round.is_done && view->now_ms < planner->round.expiry_ms;
 }
 
+static bool has_open_load(const struct state *state, const struct table *table)
+{
+    struct dependent d = {0};
+
+    return dependents_next(state, table, &d) && d.load != NULL;
+}
+
+/* Whether the latest version is an ALTER TABLE that may yet be undone, because its load is open. A wider type
+ * can rewrite all files, and so can a new column if it is written into one and then returns after the undo. */
+static bool awaits_undo(const struct job_view *view, struct job_planner *planner,
+                        const struct table *table, version_t version)
+{
+    if (!state_has(view->state, FEATURE_SAFE_DEFAULTS) || version != table->committed ||
+        !table_is_extended_by(table, version))
+        return false;
+    if (planner->round.altered != version) {
+        planner->round.altered = version;
+        planner->round.altered_ms = view->now_ms;
+        if (table_restore_narrows(table, version - 1))
+            planner->round.undoable_until_ms = view->now_ms + UNDO_GAP_MS;
+    }
+    if (has_open_load(view->state, table))
+        planner->round.undoable_until_ms = view->now_ms + UNDO_GAP_MS;
+    return view->now_ms <
+           MIN(planner->round.undoable_until_ms, planner->round.altered_ms + UNDO_WAIT_MS_MAX);
+}
+
 /* Queues the job as if it had waited since `since_ms`, unless it has a turn. */
 static bool awaits_turn(struct job_planner *planner, uint64_t since_ms)
 {
@@ -294,6 +326,7 @@ void export_plan_table(const struct job_view *view, struct job_planner *planner)
     const bool must_erase =
         erase_until > MAX(job->lake.progress.erased, planner->round.erase_until);
     if ((is_idle(view, planner) && is_unchanged && !must_erase) ||
+        (!is_current && awaits_undo(view, planner, table, version)) ||
         awaits_turn(planner, view->now_ms + (is_current ? CURRENT_EXPORT_DELAY_MS : 0)))
         return;
     planner->round.is_check = planner->round.is_done && is_unchanged && !must_erase;

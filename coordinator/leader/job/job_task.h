@@ -87,6 +87,9 @@ struct job_planner {
         version_t erase_until;       /* likewise; see erasure_half_due */
         enum export_work work;       /* of the last task */
         uint64_t late_until_ms;      /* until when a lost task may still write */
+        version_t altered;           /* the last ALTER TABLE that a round has waited for */
+        uint64_t altered_ms;         /* when it first did */
+        uint64_t undoable_until_ms;  /* until when it does, unless a load is open */
         bool needs_recheck;          /* see EXPORT_RECHECK_MS */
         bool is_check;               /* the round began without a change of the table */
         bool is_first;               /* the first export of a table job, which may take hours */

@@ -67,6 +67,9 @@ static int fill_tablets(const struct state *state, const struct table *table, pa
 
         if (staged != 0 ? partition->id != staged : partition->dropped != 0)
             continue;
+        /* The load asks for it as if it were missing, which keeps it from being removed. */
+        if (partition_is_provisional(partition) && reply->txn >= partition->wanted_below)
+            continue;
         if (partition->id == hidden ||
             (!all && (partition->written == 0 ||
                       table->visible - partition->written >= KNOB(RECENT_VERSIONS)))) {

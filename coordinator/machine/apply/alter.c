@@ -16,6 +16,7 @@
 #include "coordinator/machine/state/precommit.h"
 #include "coordinator/machine/state/table_schemas.h"
 #include "coordinator/machine/state/txn_access.h"
+#include "coordinator/machine/state/undone_alter.h"
 #include "coordinator/machine/state/views.h"
 
 enum { SCHEMA_BYTES_MAX = 2 * 1024 * 1024 /* encoded, so that it fits in a response */ };
@@ -133,7 +134,9 @@ static int alter_columns(struct state *state, struct table *table,
     if (applied > 0)
         keep_sequence_not_null(&table->schema, &draft);
     result->repeated = applied == 0;
-    const int err = applied > 0 ? check_draft(state, table, &draft, &result->msg) : applied;
+    int err = applied > 0 ? undone_alter_renumber(table, &draft, &result->msg) : applied;
+    if (err == 0 && applied > 0)
+        err = check_draft(state, table, &draft, &result->msg);
     if (err != 0 || applied == 0) {
         schema_close(&draft);
         return err;

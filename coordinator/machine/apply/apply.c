@@ -7,6 +7,7 @@
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/load_lease.h"
 #include "coordinator/machine/apply/users.h"
+#include "coordinator/machine/state/partitions.h"
 #include <string.h>
 
 /* Sanity limits for batch headers. Timestamps must fit the upper 52 bits of a clock reading. */
@@ -125,6 +126,7 @@ void state_apply(struct state *state, const struct command *command, struct appl
         state->growth_steps++;
     if (result->err == 0)
         load_leases_end_after(state, command, state->catalog.lagging_count > lagging);
+    partitions_remove_provisional(state);
     state_raise_low_water(state);
 }
 

@@ -353,6 +353,28 @@ int partitions_find_table(const struct state *state, const struct command_partit
     return 0;
 }
 
+/* Keeps the provisional partitions that the command asks for again: until the transactions that have begun
+ * are over if a load asks, and otherwise for good. */
+static void keep_provisional(const struct state *state, struct table *table,
+                             const struct command_partitions *command, bool is_for_load)
+{
+    struct partition_names names = {.map = &table->partitions};
+    struct partition_index index;
+
+    TG_CHECK_MEMORY(partition_index_open(&index, &table->partitions) == 0);
+    for (uint32_t i = 0; i < command->partitions.count; i++) {
+        const struct partition *given = &command->partitions.list[i];
+        const struct partition_entry *overlap =
+            command->automatic ? partition_index_overlap(&index, given) : NULL;
+        struct partition *found = overlap != NULL ? &table->partitions.list[overlap->partition]
+                                                  : partition_names_find(&names, given->name);
+
+        if (found != NULL && partition_is_provisional(found))
+            found->wanted_below = is_for_load ? state->next_txn : 0;
+    }
+    partition_index_close(&index);
+}
+
 /* Takes no version and leaves the placement epoch alone, so open loads are not affected. */
 int apply_partition_add(struct state *state, const struct command_partitions *command,
                         struct apply_result *result)
@@ -371,8 +393,17 @@ int apply_partition_add(struct state *state, const struct command_partitions *co
     err = partitions_stage(state, table, command, &staged, &result->msg);
     if (err == 0 && staged.count > 0)
         err = placement_check_partition(&placement, table, &result->msg);
-    for (uint32_t i = 0; err == 0 && i < staged.count; i++)
+    const bool is_for_load =
+        command->automatic && command->dynamic_seq == 0 && state_has(state, FEATURE_SAFE_DEFAULTS);
+    if (err == 0)
+        keep_provisional(state, table, command, is_for_load);
+    for (uint32_t i = 0; err == 0 && i < staged.count; i++) {
         partition_create(state, table, &staged.list[i], &placement);
+        if (is_for_load) {
+            table->partitions.list[table->partitions.count - 1].wanted_below = state->next_txn;
+            table->lacks_provisional = false;
+        }
+    }
     if (err == 0 && staged.count > 0 && !command->automatic)
         table_note_redefined(state, table);
     result->repeated = err == 0 && staged.count == 0;

@@ -144,7 +144,7 @@ int txn_check_begin(const struct state *state, const struct command_begin *comma
     if (err == 0 && table != NULL && command->commit_options.staged != 0)
         err = rebucket_check_load(state, table, &command->commit_options, 0, msg);
     if (err == 0 && table != NULL && command->commit_options.revert.version != 0)
-        err = revert_check_plan(table, &command->commit_options.revert, msg);
+        err = revert_check_plan(state, table, &command->commit_options.revert, msg);
     *found_database = database;
     *found_table = table;
     return err;

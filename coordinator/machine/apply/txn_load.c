@@ -222,7 +222,7 @@ static int check_done(const struct state *state, const struct txn *txn,
                   : tg_fail(msg, TG_INVALID, "a rebucketing must commit at once");
     if (err == 0 && load->commit_options.revert.version != 0)
         err = message->finish == LOAD_FINISH_COMMIT
-                  ? revert_check_plan(table, &load->commit_options.revert, msg)
+                  ? revert_check_plan(state, table, &load->commit_options.revert, msg)
                   : tg_fail(msg, TG_INVALID, "a revert must commit at once");
     if (err == 0 && command->batch.job != 0)
         err = message->finish == LOAD_FINISH_COMMIT

@@ -423,6 +423,7 @@ static void set_finished(struct state *state, struct txn *txn)
         struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
         if (txn->state == TXN_ABORTED)
             partitions_remove_unused(state, table);
+        partitions_note_released(state, table);
         catalog_table_unref(&state->catalog, table);
     }
     txn_table_add_finished(&state->txns, txn);

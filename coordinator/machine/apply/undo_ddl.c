@@ -1,28 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Takes back a CREATE TABLE by a drop, or an ALTER TABLE by a restore of the version before it.
+/* Takes back a CREATE TABLE by a drop. An ALTER TABLE that extended the table leaves its history (see
+ * undone_alter.h), and any other is taken back by a restore of the version before it.
  *
  * A client asks for that after the load for which it ran the statement has been aborted. Others may
  * have begun to use the table since, so the checks and the change are one command. It removes no row
- * and no other statement's effect. It does remove the partitions that the cluster has added by itself
- * since the statement; those are empty, because the table has no later version. Like any drop
- * or restore, it leaves a view invalid that names the table or a removed column. */
+ * and no other statement's effect. Like any drop, it leaves a view invalid that names the table or a
+ * removed column. */
 #include <inttypes.h>
 #include <string.h>
 
 #include "common/base/check.h"
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/handlers.h"
+#include "coordinator/machine/apply/txn_check.h"
+#include "coordinator/machine/apply/txn_transition.h"
 #include "coordinator/machine/state/dependents.h"
 #include "coordinator/machine/state/rebucket.h"
-
-/* Whether the latest version is that of an ALTER TABLE, and the columns before it are still known. */
-static bool ends_with_alter(const struct table *table)
-{
-    const struct schema_history *history = &table->history;
-
-    return history->count > 0 && history->list[history->count - 1].until == table->committed &&
-           restore_find(&table->retention, table->committed) == NULL;
-}
+#include "coordinator/machine/state/table_schemas.h"
+#include "coordinator/machine/state/undone_alter.h"
 
 static int check_unchanged(const struct table *table, const struct command_undo_ddl *command,
                            struct tg_errmsg *msg)
@@ -37,7 +32,7 @@ static int check_unchanged(const struct table *table, const struct command_undo_
         return tg_fail(msg, TG_CONFLICT,
                        "the properties, indexes or partitions of table %s have changed",
                        table->name);
-    if (command->version > 0 && !ends_with_alter(table))
+    if (command->version > 0 && !table_is_altered_by(table, command->version))
         return tg_fail(msg, TG_REFUSED,
                        "version %" PRIu64 " of table %s is not from ALTER TABLE, or the version "
                        "before it has expired",
@@ -59,7 +54,7 @@ static int check_label(const struct state *state, const struct table *table, con
                    label, table->name);
 }
 
-/* An export of the table follows a restore, but not a drop. */
+/* An export of the table follows the undo of an ALTER TABLE, but not a drop. */
 static int check_unused(const struct state *state, const struct table *table, bool drops,
                         struct tg_errmsg *msg)
 {
@@ -103,8 +98,53 @@ static int undo_create(struct state *state, const struct table *table,
     return apply_drop_table(state, &drop, result);
 }
 
-static int undo_alter(struct state *state, const struct command_undo_ddl *command,
-                      struct apply_result *result)
+/* Whether somebody relies on reading the latest version with the same columns later. */
+static bool is_latest_saved(const struct table *table)
+{
+    const struct table_retention *retention = &table->retention;
+
+    for (uint32_t i = 0; i < retention->hold_count; i++)
+        if (retention->holds[i].for_backup && retention->holds[i].version == table->committed)
+            return true;
+    return savepoint_of_version(retention, table->committed) != NULL;
+}
+
+static bool is_latest_exported(const struct state *state, const struct table *table)
+{
+    for (uint32_t i = 0; i < table->retention.hold_count; i++) {
+        const struct job *job = export_with_hold(state, &table->retention.holds[i]);
+
+        if (job != NULL && job->lake.progress.version == table->committed)
+            return true;
+    }
+    return false;
+}
+
+/* The undo makes a version without rows, so that exports follow it. Iceberg cannot narrow a type
+ * without rewriting all files, so wider types stay once they are exported. */
+static int undo_extension(struct state *state, struct table *table, struct apply_result *result)
+{
+    if (is_latest_saved(table))
+        return tg_fail(&result->msg, TG_CONFLICT,
+                       "a savepoint or a backup has version %" PRIu64 " of table %s",
+                       table->committed, table->name);
+    const int err = txn_check_unpublished(state, table, &result->msg);
+    if (err != 0)
+        return err;
+    undone_alter_remove(table, table_restore_narrows(table, table->committed - 1) &&
+                                   is_latest_exported(state, table));
+    state->read_epoch++;
+    struct txn *txn = txn_commit_statement(state, table, "undo_alter", false);
+    txn->tables[0].truncate = false;
+    table->column_removed = table->committed;
+    txn_report(txn, result);
+    result->table = table->id;
+    result->time_us = txn->commit_us;
+    return 0;
+}
+
+static int restore_previous(struct state *state, const struct command_undo_ddl *command,
+                            struct apply_result *result)
 {
     struct command_restore restore = {.to = {.at = READ_VERSION, .value = command->version - 1}};
 
@@ -131,5 +171,9 @@ int apply_undo_ddl(struct state *state, const struct command_undo_ddl *command,
         err = check_label(state, table, command->label, &result->msg);
     if (err != 0)
         return err;
-    return drops ? undo_create(state, table, command, result) : undo_alter(state, command, result);
+    if (drops)
+        return undo_create(state, table, command, result);
+    return state_has(state, FEATURE_SAFE_DEFAULTS) && table_is_extended_by(table, command->version)
+               ? undo_extension(state, table, result)
+               : restore_previous(state, command, result);
 }

@@ -462,6 +462,15 @@ uint64_t partitions_bytes(const struct partition_map *map)
 }
 
 RECORD_DEFINE(past_schema, PAST_SCHEMA_FIELDS, );
+
+#define UNDONE_COLUMN_FIELDS(F)                   \
+    F(RANGE(uint32_t, 1, COLUMN_IDS_MAX - 1), id) \
+    F(UINT(uint8_t), type.kind)                   \
+    F(UINT(uint8_t), type.precision)              \
+    F(UINT(uint8_t), type.scale)                  \
+    F(UINT(uint32_t), type.length)                \
+    F(BOOL, has_initial)
+RECORD_DEFINE(undone_column, UNDONE_COLUMN_FIELDS, );
 RECORD_DEFINE(schema_history, SCHEMA_HISTORY_FIELDS, );
 
 uint64_t schema_history_bytes(const struct schema_history *history)

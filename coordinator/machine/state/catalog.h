@@ -133,12 +133,22 @@ RECORD_DECLARE(auto_tracking, AUTO_TRACKING_FIELDS);
     F(RECORD(schema), schema)
 RECORD_DECLARE(past_schema, PAST_SCHEMA_FIELDS);
 
+/* A column that an undone ALTER TABLE had added. See undone_alter.h. */
+struct undone_column {
+    uint32_t id;
+    struct column_type type;
+    bool has_initial;
+};
+const struct record_layout *undone_column_record(void);
+
 enum { PAST_SCHEMAS_MAX = 1024 };
 
 /* The earlier schemas that stored versions have. See table_schemas.h. */
-#define SCHEMA_HISTORY_FIELDS(F)                                                   \
-    F(LIST(RECORD(past_schema), count, PAST_SCHEMAS_MAX), list) /* oldest first */ \
-    F(UINT(version_t), narrowed) /* the last restore for which table_restore_narrows held */
+#define SCHEMA_HISTORY_FIELDS(F)                                                             \
+    F(LIST(RECORD(past_schema), count, PAST_SCHEMAS_MAX), list) /* oldest first */           \
+    F(UINT(version_t), narrowed) /* the last restore for which table_restore_narrows held */ \
+    F(SINCE(6, UINT(uint32_t)), undone_id) /* of the last schema that was undone */          \
+    F(SINCE(6, LIST(RECORD(undone_column), undone_count, COLUMN_IDS_MAX)), undone)
 RECORD_DECLARE(schema_history, SCHEMA_HISTORY_FIELDS);
 
 /* How an object came into the recycle bin (recycle_bin.h). All zero if it is not there. */
@@ -260,10 +270,11 @@ struct table {
     /* Replaces kafka_offsets below FEATURE_SAFE_DEFAULTS, where it only serves a warning. Not in snapshots,
      * which the previous release must be able to read. */
     struct kafka_offsets held_kafka_offsets;
-    /* The next three fields are derived, and not in snapshots. */
+    /* The next four fields are derived, and not in snapshots. */
     uint64_t definition_bytes; /* see table_measure_definition */
     version_t last_lost;       /* none of its tablets has lost a later version */
     bool in_recycle_bin;       /* by itself or with its database */
+    bool lacks_provisional;    /* known to have no provisional partition; saves the search */
     UT_hash_handle hh;         /* catalog.tables by id */
     UT_hash_handle hh_name;    /* database.tables by name */
 };

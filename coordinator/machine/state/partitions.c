@@ -2,6 +2,8 @@
 /* The removal of partitions. */
 #include "coordinator/machine/state/partitions.h"
 
+#include <sys/param.h>
+
 #include "common/base/check.h"
 #include "coordinator/machine/state/dependents.h"
 
@@ -137,4 +139,63 @@ void partitions_remove_unused(struct state *state, struct table *table)
             table->forgotten_drop = dropped;
     }
     catalog_remove_partitions(&state->catalog, table, unused);
+}
+
+/* The first transaction with a load into the table that has not reported its tablets. */
+static txn_id first_running(const struct state *state, const struct table *table)
+{
+    txn_id first = UINT64_MAX;
+
+    for (struct dependent d = {0}; dependents_next(state, table, &d);)
+        if (d.load != NULL && d.load->state == LOAD_RUNNING)
+            first = MIN(first, d.txn->id);
+    return first;
+}
+
+static bool is_being_rebucketed(const struct table_retention *retention, partition_id partition)
+{
+    for (uint32_t i = 0; i < retention->action_count; i++)
+        if (retention->actions[i].copy.source == partition)
+            return true;
+    return false;
+}
+
+static void remove_provisional(struct state *state, struct table *table)
+{
+    const struct partition_map *map = &table->partitions;
+    const txn_id running = first_running(state, table);
+    const struct txn *open[PARTITIONS_MAX] = {0};
+    bool unused[PARTITIONS_MAX] = {0};
+
+    partitions_open_txns(state, table, false, open);
+    table->lacks_provisional = true;
+    for (uint32_t i = 0; i < map->count; i++) {
+        if (!partition_is_provisional(&map->list[i]))
+            continue;
+        unused[i] = open[i] == NULL && map->list[i].wanted_below <= running &&
+                    !is_being_rebucketed(&table->retention, map->list[i].id);
+        table->lacks_provisional &= unused[i];
+    }
+    catalog_remove_partitions(&state->catalog, table, unused);
+}
+
+void partitions_note_released(struct state *state, const struct table *table)
+{
+    if (table->lacks_provisional)
+        return;
+    buf_append(&state->released_tables, &table->id, sizeof table->id);
+    TG_CHECK_MEMORY(state->released_tables.err == 0);
+}
+
+void partitions_remove_provisional(struct state *state)
+{
+    const table_id *ids = (const void *)state->released_tables.data;
+
+    for (size_t i = 0; i < state->released_tables.len / sizeof *ids; i++) {
+        struct table *table = catalog_stored_table(&state->catalog, ids[i]);
+
+        if (table != NULL && !table->lacks_provisional)
+            remove_provisional(state, table);
+    }
+    buf_close(&state->released_tables);
 }

@@ -25,5 +25,10 @@ bool txn_writes_purged_tablet(const struct state *state, const struct txn *txn);
 /* Removes the dropped partitions that no stored version, open transaction or entry of the recycle
  * bin refers to. Their replicas are then deleted like those of a purged table. */
 void partitions_remove_unused(struct state *state, struct table *table);
+/* Records that a transaction of the table has finished. */
+void partitions_note_released(struct state *state, const struct table *table);
+/* Removes from those tables the provisional partitions that no open transaction has written or can still
+ * write. Call it after each command: many finish transactions while they refer to partitions. */
+void partitions_remove_provisional(struct state *state);
 
 #endif

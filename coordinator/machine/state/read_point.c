@@ -611,6 +611,8 @@ int catalog_read_base(const struct state *state, struct time_lookup *times,
                            "the range of changes is empty: it starts after version %" PRIu64
                            " and ends with version %" PRIu64,
                            reply->after, reply->version);
+        if (table->history.undone_id != 0)
+            reply->first_added_column = table_schema_at(table, reply->after)->next_column_id;
         if (message->listing != READ_LIST_NONE)
             fill_versions(times, table, reply);
         else

@@ -12,6 +12,7 @@
 #include "common/base/search.h"
 #include "coordinator/machine/state/horizon.h"
 #include "coordinator/machine/state/read_point.h"
+#include "coordinator/machine/state/undone_alter.h"
 
 const struct revert *revert_of_target(const struct table *table, version_t target)
 {
@@ -126,11 +127,24 @@ static int fail_replaced(version_t target, version_t by, const char *how, const 
                                : ", and otherwise reload the affected rows from that version");
 }
 
-static version_t last_restore(const struct table_retention *retention)
+/* Whether the restore changed no row, but only took back the ALTER TABLE of a rejected file. Below
+ * feature level 6, UNDO_DDL leaves such restores. */
+static bool only_undoes_alter(const struct state *state, const struct table *table,
+                              const struct restore *restore)
 {
-    const uint32_t count = retention->restore_count;
+    return state_has(state, FEATURE_SAFE_DEFAULTS) && restore->parent + 2 == restore->version &&
+           table_is_extended_by(table, restore->parent + 1);
+}
 
-    return count > 0 ? retention->restores[count - 1].version : 0;
+/* The last restore from version `first` on that a revert cannot cross, or 0. */
+static version_t last_restore(const struct state *state, const struct table *table, version_t first)
+{
+    const struct restore *restores = table->retention.restores;
+
+    for (uint32_t i = table->retention.restore_count; i-- > 0 && restores[i].version >= first;)
+        if (!only_undoes_alter(state, table, &restores[i]))
+            return restores[i].version;
+    return 0;
 }
 
 /* RECOVER PARTITION commits a restore of the latest version. Returns NULL for any other version. */
@@ -147,10 +161,11 @@ static const char *recovered_partition(const struct table *table, version_t vers
     return NULL;
 }
 
-static int check_table(const struct table *table, version_t target, struct tg_errmsg *msg)
+static int check_table(const struct state *state, const struct table *table, version_t target,
+                       struct tg_errmsg *msg)
 {
     const version_t truncated = table_last_truncation(table, table->committed);
-    const version_t restored = last_restore(&table->retention);
+    const version_t restored = last_restore(state, table, target);
 
     if (table->schema.key_model == KEY_AGGREGATE)
         return tg_fail(msg, TG_REFUSED,
@@ -189,7 +204,8 @@ static int wrap(const struct table *table, version_t target, int err, struct tg_
                               table->name);
 }
 
-int revert_check_target(const struct table *table, version_t target, struct tg_errmsg *msg)
+int revert_check_target(const struct state *state, const struct table *table, version_t target,
+                        struct tg_errmsg *msg)
 {
     if (target > table->visible)
         return horizon_check(table, target, true, msg);
@@ -198,12 +214,12 @@ int revert_check_target(const struct table *table, version_t target, struct tg_e
 
     return wrap(table, target,
                 base < earliest ? fail_expired(target, base, earliest, msg)
-                                : check_table(table, target, msg),
+                                : check_table(state, table, target, msg),
                 msg);
 }
 
-int revert_check_in_effect(const struct table *table, const struct revert *revert,
-                           struct tg_errmsg *msg)
+int revert_check_in_effect(const struct state *state, const struct table *table,
+                           const struct revert *revert, struct tg_errmsg *msg)
 {
     const struct table_retention *retention = &table->retention;
     version_t last = revert->version;
@@ -213,7 +229,8 @@ int revert_check_in_effect(const struct table *table, const struct revert *rever
         const struct restore *restore = &retention->restores[i];
 
         /* A restore of the latest version, as by RECOVER PARTITION, undoes nothing. */
-        if (restore->version > revert->version && restore->parent != restore->version - 1)
+        if (restore->version > revert->version && restore->parent != restore->version - 1 &&
+            !only_undoes_alter(state, table, restore))
             return tg_fail(msg, TG_CONFLICT,
                            "version %" PRIu64 " of table %s was reverted by version %" PRIu64
                            ", but version %" PRIu64 " restored the table to version %" PRIu64
@@ -274,8 +291,8 @@ static int check_room(const struct table *table, version_t target, struct tg_err
     return 0;
 }
 
-static int check_plan(const struct table *table, const struct revert_options *plan,
-                      struct tg_errmsg *msg)
+static int check_plan(const struct state *state, const struct table *table,
+                      const struct revert_options *plan, struct tg_errmsg *msg)
 {
     const version_t target = plan->version;
     const struct table_retention *retention = &table->retention;
@@ -297,7 +314,7 @@ static int check_plan(const struct table *table, const struct revert_options *pl
         return tg_fail(msg, TG_CONFLICT,
                        "version %" PRIu64 " reverted another version meanwhile; repeat the request",
                        last);
-    int err = check_table(table, target, msg);
+    int err = check_table(state, table, target, msg);
     if (err == 0 && plan->partition_count == 0)
         err = tg_fail(msg, TG_REFUSED,
                       "it changed no rows; to undo a schema change, restore version %" PRIu64
@@ -309,8 +326,8 @@ static int check_plan(const struct table *table, const struct revert_options *pl
     return err != 0 ? err : check_room(table, target, msg);
 }
 
-int revert_check_plan(const struct table *table, const struct revert_options *plan,
-                      struct tg_errmsg *msg)
+int revert_check_plan(const struct state *state, const struct table *table,
+                      const struct revert_options *plan, struct tg_errmsg *msg)
 {
-    return wrap(table, plan->version, check_plan(table, plan, msg), msg);
+    return wrap(table, plan->version, check_plan(state, table, plan, msg), msg);
 }

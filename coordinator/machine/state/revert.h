@@ -25,13 +25,14 @@ void revert_describe(const struct table *table, struct msg_revert *message);
 /* Checks, without reading rows, that `target` can be reverted: that the versions from revert_base
  * on are readable, and that the table was not replaced since. Errors: TG_NOT_YET, TG_EXPIRED,
  * TG_REFUSED, TG_CONFLICT. */
-int revert_check_target(const struct table *table, version_t target, struct tg_errmsg *msg);
+int revert_check_target(const struct state *state, const struct table *table, version_t target,
+                        struct tg_errmsg *msg);
 /* Checks that no later revert or restore may have undone `revert`. Returns 0 or TG_CONFLICT. */
-int revert_check_in_effect(const struct table *table, const struct revert *revert,
-                           struct tg_errmsg *msg);
+int revert_check_in_effect(const struct state *state, const struct table *table,
+                           const struct revert *revert, struct tg_errmsg *msg);
 /* Checks that a revert which a participant has planned can be the table's next version. Errors are
  * those of revert_check_target, and TG_INVALID for an inconsistent plan. */
-int revert_check_plan(const struct table *table, const struct revert_options *plan,
-                      struct tg_errmsg *msg);
+int revert_check_plan(const struct state *state, const struct table *table,
+                      const struct revert_options *plan, struct tg_errmsg *msg);
 
 #endif

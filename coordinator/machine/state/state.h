@@ -76,6 +76,7 @@ struct state {
     struct jobs jobs;
     char time_zone[NAME_BYTES];   /* "" in an upgraded cluster, until it is set */
     char acting_user[NAME_BYTES]; /* of the command being applied; not in snapshots */
+    struct buf released_tables;   /* see partitions_note_released; empty between commands */
     /* Counts the commands that may have grown the state by much, each by at most STATE_GROWTH_MAX.
      * Local to this process; not in snapshots. */
     uint64_t growth_steps;

@@ -66,9 +66,22 @@ static int widen_to_fit(struct schema_column *column, const struct past_schema *
                    column->name, past->until);
 }
 
-static int widen_between(const struct past_schema *list, uint32_t begin, uint32_t end,
+/* Whether no row has the types of a past schema, because the version after its ALTER TABLE restored the
+ * one before. A revert crosses such a restore, and copies what it reads into the table's current types. */
+static bool has_unused_types(const struct table *table, uint32_t position)
+{
+    const struct past_schema *list = table->history.list;
+    const struct restore *restore = restore_find(&table->retention, list[position].until);
+
+    return restore != NULL && restore->parent + 2 == restore->version && position > 0 &&
+           list[position - 1].until == restore->parent + 1 &&
+           restore_find(&table->retention, restore->parent + 1) == NULL;
+}
+
+static int widen_between(const struct table *table, uint32_t begin, uint32_t end,
                          struct schema *copy, struct tg_errmsg *msg)
 {
+    const struct past_schema *list = table->history.list;
     int16_t places[COLUMN_IDS_MAX];
     /* The rows of a schema that has dropped the column still have its values, in the type of a
      * schema before the range. */
@@ -86,10 +99,15 @@ static int widen_between(const struct past_schema *list, uint32_t begin, uint32_
         }
     }
     for (uint32_t i = any_dropped ? 0 : begin; err == 0 && i < end; i++) {
+        const bool is_unused = has_unused_types(table, i);
+
         schema_locate_ids(&list[i].schema, places);
-        for (uint32_t j = 0; err == 0 && j < copy->column_count; j++)
-            if (i >= begin || dropped[j])
-                err = widen_to_fit(&copy->columns[j], &list[i], places[copy->columns[j].id], msg);
+        for (uint32_t j = 0; err == 0 && j < copy->column_count; j++) {
+            const int at = places[copy->columns[j].id];
+
+            if ((i >= begin || dropped[j]) && (at < 0 || !is_unused))
+                err = widen_to_fit(&copy->columns[j], &list[i], at, msg);
+        }
     }
     return err;
 }
@@ -106,7 +124,7 @@ int table_schema_between(const struct table *table, version_t first, version_t l
     if (begin >= end)
         return 0;
     schema_unshare(copy);
-    return widen_between(table->history.list, begin, end, copy, msg);
+    return widen_between(table, begin, end, copy, msg);
 }
 
 void table_map_columns(const struct table *table, const struct schema *schema, uint32_t *indexes,
@@ -159,7 +177,7 @@ bool table_schemas_are_valid(const struct table *table)
 void table_draft_schema(const struct table *table, const struct schema *from, struct schema *draft)
 {
     TG_CHECK_MEMORY(schema_copy(from, draft) == 0);
-    draft->id = table->schema.id + 1;
+    draft->id = MAX(table->schema.id, table->history.undone_id) + 1;
     draft->next_column_id = table->schema.next_column_id;
 }
 
@@ -359,7 +377,11 @@ void table_expire_schemas(struct table *table)
 
 void table_skip_schema_ids(struct table *table)
 {
-    table->schema.id += PAST_SCHEMAS_MAX;
-    table->schema.next_column_id =
-        MIN(table->schema.next_column_id + RECOVERY_SKIPPED_IDS, COLUMN_IDS_MAX);
+    const struct schema_history *history = &table->history;
+    uint32_t unused = table->schema.next_column_id;
+
+    if (history->undone_count > 0)
+        unused = MAX(unused, history->undone[history->undone_count - 1].id + 1);
+    table->schema.id = MAX(table->schema.id, history->undone_id) + PAST_SCHEMAS_MAX;
+    table->schema.next_column_id = MIN(unused + RECOVERY_SKIPPED_IDS, COLUMN_IDS_MAX);
 }

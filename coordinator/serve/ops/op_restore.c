@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "coordinator/machine/state/read_point.h"
+#include "coordinator/machine/state/undone_alter.h"
 #include "coordinator/serve/ops/op_call.h"
 
 /* A late retry may find the transaction already archived; it then gets no versions. */
@@ -70,8 +71,17 @@ static bool undoes_create(const struct op_call *call)
 
 static int list_undo(const struct op_call *call, struct result *out, struct tg_errmsg *msg)
 {
+    const struct table *table =
+        catalog_stored_table(&op_state(call)->catalog, op_call_arg(call, "table_id")->number);
+    const version_t version = op_call_arg(call, "version")->number;
+
     (void)msg;
-    result_text(out, undoes_create(call) ? "drop" : "restore");
+    if (undoes_create(call))
+        result_text(out, "drop");
+    else if (table == NULL || restore_find(&table->retention, version + 1) != NULL)
+        result_text(out, "restore");
+    else
+        result_text(out, table_is_altered_by(table, version) ? "drop_columns" : "alter");
     return 0;
 }
 

@@ -146,7 +146,7 @@ static int finish(struct op_call *call, const struct table *table, int err,
     if (err != 0)
         return err;
     const bool is_planned = has_counts && is_dry_run(call);
-    if (is_planned && (err = revert_check_plan(table, &reply->plan, msg)) != 0)
+    if (is_planned && (err = revert_check_plan(op_state(call), table, &reply->plan, msg)) != 0)
         return err;
     respond(call, table, is_planned ? reply : NULL);
     return 0;
@@ -182,8 +182,9 @@ static int start(struct op_call *call, struct tg_errmsg *msg)
     if (err != 0)
         return err;
     const struct revert *revert = revert_of_target(table, call->revert.target);
-    if ((err = revert != NULL ? revert_check_in_effect(table, revert, msg)
-                              : revert_check_target(table, call->revert.target, msg)) != 0)
+    if ((err = revert != NULL
+                   ? revert_check_in_effect(op_state(call), table, revert, msg)
+                   : revert_check_target(op_state(call), table, call->revert.target, msg)) != 0)
         return err;
     format_label(call, label);
     const struct txn *txn = txn_table_find_label(&op_state(call)->txns, table->db, label);

@@ -197,7 +197,7 @@ static void test_needs_the_version_before_an_earlier_reverted_load(void **state)
     open_table(true);
     assert_int_equal(revert(2), 0);
     assert_int_equal(issue(expire(2)), 0);
-    assert_int_equal(revert_check_target(table(), 3, &msg), TG_EXPIRED);
+    assert_int_equal(revert_check_target(&b.state, table(), 3, &msg), TG_EXPIRED);
     assert_non_null(strstr(msg.text, "overlaps another revert, so that needs version 1"));
     assert_int_equal(revert(3), TG_EXPIRED);
     assert_int_equal(revert(4), 0); /* an undo needs no more than the version before it */
