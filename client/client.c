@@ -13,6 +13,7 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "client/error_mark.h"
 #include "common/base/address.h"
 #include "common/base/ascii.h"
 #include "common/base/bundle.h"
@@ -58,6 +59,8 @@ struct client {
     char *ca_file;
     struct json_doc *doc; /* of the last client_call or client_sql */
     bool no_redirects;
+    struct error_mark mark;
+    struct buf late_error; /* what has followed the mark */
     char curl_error[CURL_ERROR_SIZE];
     struct request request; /* the request in flight */
 };
@@ -184,18 +187,33 @@ static size_t on_header(char *line, size_t size, size_t count, void *data)
     return size * count;
 }
 
+static void deliver(struct client *client, struct slice body)
+{
+    struct request *request = &client->request;
+
+    if (body.len == 0 || request->err != 0)
+        return;
+    if (!request->streaming)
+        append_bounded(request, &request->reply->body, client->body_bytes_max,
+                       (const char *)body.data, body.len);
+    else if (!request->sink(request->data, body.data, body.len))
+        request->err = tg_fail(request->msg, TG_CANCELED, "download canceled");
+    request->active_ms = now_ms();
+}
+
 static size_t on_download(char *bytes, size_t size, size_t count, void *data)
 {
     struct client *client = data;
     struct request *request = &client->request;
-    size_t len = size * count;
+    const struct marked_input input =
+        error_mark_split(&client->mark, slice_of(bytes, size * count));
 
-    if (!request->streaming)
-        return append_bounded(request, &request->reply->body, client->body_bytes_max, bytes, len);
-    if (!request->sink(request->data, bytes, len))
-        request->err = tg_fail(request->msg, TG_CANCELED, "download canceled");
-    request->active_ms = now_ms();
-    return request->err == 0 ? len : 0;
+    deliver(client, input.held);
+    deliver(client, input.rows);
+    if (input.error.len > 0 && request->err == 0)
+        append_bounded(request, &client->late_error, CLIENT_HEADER_BYTES_MAX,
+                       (const char *)input.error.data, input.error.len);
+    return request->err == 0 ? size * count : 0;
 }
 
 static size_t on_upload(char *bytes, size_t size, size_t count, void *data)
@@ -352,6 +370,7 @@ int client_open(const struct client_options *options, struct client **out, struc
         return err;
     struct client *client = tg_must_malloc(sizeof *client);
     *client = initial;
+    error_mark_init(&client->mark, random_system());
     client->ca_file = has_ca(options) ? tg_must_strdup(options->ca_file) : NULL;
     client->curl = curl_easy_init();
     if (client->curl == NULL || !configure(client, options)) {
@@ -368,6 +387,7 @@ void client_close(struct client *client)
         return;
     curl_easy_cleanup(client->curl);
     json_doc_close(client->doc);
+    buf_close(&client->late_error);
     free(client->ca_file);
     free(client);
 }
@@ -444,6 +464,32 @@ static int transfer_error(struct client *client, CURLcode code)
     }
 }
 
+/* Replaces the reply with the error response that has followed its rows. A sink has already taken those, so
+ * its transfer fails like one that broke off. */
+static int take_late_error(struct client *client)
+{
+    const struct request *request = &client->request;
+    struct http_reply *reply = request->reply;
+    const char *head = buf_cstr(&client->late_error);
+    const char *end = head != NULL ? strstr(head, "\r\n\r\n") : NULL;
+    struct json_doc *doc = NULL;
+
+    if (end == NULL)
+        return transfer_error(client, CURLE_PARTIAL_FILE);
+    const struct slice body = slice_str(end + strlen("\r\n\r\n"));
+    if (!request->streaming) {
+        http_reply_close(reply);
+        reply->status = (int)strtol(head, NULL, 10);
+        buf_append(&reply->headers, head, (size_t)(end - head) + strlen("\r\n"));
+        buf_append(&reply->body, body.data, body.len);
+        return reply->headers.err != 0 || reply->body.err != 0 ? out_of_memory(request->msg) : 0;
+    }
+    if (json_doc_parse(body.data, body.len, NULL, &doc, request->msg) == 0)
+        client_response_error(json_doc_root(doc), request->msg);
+    json_doc_close(doc);
+    return tg_wrap(request->msg, TG_CLOSED, "incomplete response from %s", request->peer);
+}
+
 /* Performs one exchange with request.peer. */
 static int transfer(struct client *client, const char *target)
 {
@@ -460,13 +506,19 @@ static int transfer(struct client *client, const char *target)
     request->connected = false;
     request->headers_complete = false;
     request->active_ms = now_ms();
+    client->mark.matched = 0;
+    buf_close(&client->late_error);
     CURLcode code = curl_easy_perform(client->curl);
+    if (code == CURLE_OK)
+        deliver(client, error_mark_rest(&client->mark));
     if (request->err != 0)
         return request->err;
     /* libcurl reports success if the connection closes in the middle of the headers. */
     if (code == CURLE_OK && !request->headers_complete)
         code = CURLE_PARTIAL_FILE;
-    return code == CURLE_OK ? 0 : transfer_error(client, code);
+    if (code != CURLE_OK)
+        return transfer_error(client, code);
+    return error_mark_is_found(&client->mark) ? take_late_error(client) : 0;
 }
 
 static int follow_redirect(struct client *client)
@@ -552,6 +604,16 @@ static int route(struct client *client, const char *target)
     }
 }
 
+static bool append_error_mark(const struct client *client, struct curl_slist **list)
+{
+    char hex[2 * ERROR_MARK_BYTES + 1] = "";
+    char line[sizeof "X-Tidegate-Error-Mark: " + sizeof hex];
+
+    ascii_print_hex(client->mark.bytes, ERROR_MARK_BYTES, hex);
+    snprintf(line, sizeof line, "X-Tidegate-Error-Mark: %s", hex);
+    return append_headers(list, line, false);
+}
+
 static int perform(struct client *client, const struct request *request, const char *target,
                    const char *headers)
 {
@@ -563,8 +625,10 @@ static int perform(struct client *client, const struct request *request, const c
     *request->reply = (struct http_reply){0};
     client->request = *request;
     client->request.is_statement = strstr(target, "/api/query/default_cluster") == target;
+    const bool has_rows = client->request.is_statement || request->sink != NULL;
     bool ready = append_headers(&list, headers, true) && append_headers(&list, defaults, false) &&
-                 SET(client, HTTPHEADER, list) && set_method(client, request);
+                 (!has_rows || append_error_mark(client, &list)) && SET(client, HTTPHEADER, list) &&
+                 set_method(client, request);
     int err = ready ? route(client, target) : out_of_memory(request->msg);
     curl_slist_free_all(list);
     return err;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/clock.h"
 #include "common/base/json.h"
 #include "common/base/metrics.h"
@@ -451,4 +452,39 @@ void http_exchange_stream_abort(struct http_exchange *exchange)
         return;
     exchange->reset_requested = true;
     http_connection_wake(exchange->connection);
+}
+
+/* Returns false if the request has no valid mark. */
+static bool append_error_mark(const struct http_request *request, struct buf *out)
+{
+    const char *hex = http_request_header(request, "x-tidegate-error-mark");
+
+    if (hex == NULL)
+        return false;
+    for (; ascii_hex_digit(hex[0]) >= 0 && ascii_hex_digit(hex[1]) >= 0; hex += 2)
+        buf_append_u8(out, (uint8_t)(16 * ascii_hex_digit(hex[0]) + ascii_hex_digit(hex[1])));
+    return hex[0] == '\0';
+}
+
+void http_exchange_respond_error(struct http_exchange *exchange, int status,
+                                 const char *content_type, const char *headers, struct slice body)
+{
+    struct buf end = BUF_INIT;
+
+    if (!exchange->responded && !exchange->buffering) {
+        http_exchange_respond(exchange, status, content_type, headers, body.data, body.len);
+        return;
+    }
+    const bool has_mark = append_error_mark(&exchange->head.request, &end);
+    buf_printf(&end, "%d\r\nContent-Type: %s\r\n%s\r\n", status, content_type,
+               headers != NULL ? headers : "");
+    buf_append(&end, body.data, body.len);
+    if (has_mark && end.err == 0) {
+        access_entry_fail(&exchange->access, 0);
+        http_exchange_stream_write(exchange, end.data, end.len);
+        http_exchange_stream_end(exchange);
+    } else {
+        http_exchange_stream_abort(exchange);
+    }
+    buf_close(&end);
 }

@@ -214,5 +214,10 @@ void http_exchange_stream_take(struct http_exchange *exchange, struct buf *bytes
 bool http_exchange_stream_full(const struct http_exchange *exchange);
 void http_exchange_stream_end(struct http_exchange *exchange);
 void http_exchange_stream_abort(struct http_exchange *exchange);
+/* Like http_exchange_respond, but a stream may have begun. That is aborted, unless the request has the header
+ * X-Tidegate-Error-Mark. The stream then ends with the bytes that it gives in hex, the status and CRLF, the
+ * headers and an empty line, and the body. Browsers hide trailers, and drop the end of an aborted response. */
+void http_exchange_respond_error(struct http_exchange *exchange, int status,
+                                 const char *content_type, const char *headers, struct slice body);
 
 #endif

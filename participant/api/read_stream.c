@@ -214,15 +214,6 @@ static void queue_chunk(struct read_stream *s, struct chunk *chunk)
     pump(s);
 }
 
-static void fail(struct read_stream *s, const struct chunk *chunk)
-{
-    if (s->begun)
-        http_exchange_stream_abort(s->exchange);
-    else
-        http_exchange_respond(s->exchange, chunk->status, "application/json;charset=utf-8", NULL,
-                              chunk->text.data, chunk->text.len);
-}
-
 static void on_chunk(struct loop_call *post)
 {
     struct chunk *chunk = post->data;
@@ -237,7 +228,8 @@ static void on_chunk(struct loop_call *post)
     if (s->exchange == NULL) {
         mark_sent(s, chunk->text.len);
     } else if (kind == CHUNK_FAIL) {
-        fail(s, chunk);
+        http_exchange_respond_error(s->exchange, chunk->status, "application/json;charset=utf-8",
+                                    NULL, buf_slice(&chunk->text));
     } else if (kind == CHUNK_END && !s->begun) {
         http_exchange_respond(s->exchange, 200, s->content_type, s->headers, chunk->text.data,
                               chunk->text.len);

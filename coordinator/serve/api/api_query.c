@@ -137,12 +137,9 @@ static void respond_write(struct api_request *request, const struct msg_sql_repl
 
 static void fail(const struct http_statement *s, int err, const char *message)
 {
-    if (s->is_streaming) {
+    if (s->is_streaming)
         log_warn("sql", "result_aborted error=%s reason=%s", tg_err_name(err), log_quote(message));
-        http_exchange_stream_abort(s->request->exchange);
-    } else {
-        api_respond_call_error(s->request, err, message);
-    }
+    api_respond_call_error(s->request, err, message);
 }
 
 static void end_result(struct http_statement *s, uint64_t time_ms)

@@ -192,7 +192,10 @@ static void respond_envelope(struct api_request *request, int status, const char
     buf_printf(&out, ",\"code\":%d,\"data\":", code);
     buf_append(&out, data.data, data.len);
     buf_append_str(&out, ",\"count\":0}");
-    http_exchange_respond(request->exchange, status, API_JSON, header, out.data, out.len);
+    if (code != 0)
+        http_exchange_respond_error(request->exchange, status, API_JSON, header, buf_slice(&out));
+    else
+        http_exchange_respond(request->exchange, status, API_JSON, NULL, out.data, out.len);
     buf_close(&out);
 }
 

@@ -7,6 +7,8 @@ are ignored. No others are needed, because a coordinator relays loads and reads.
 
 import base64
 import contextlib
+import http.client
+import io
 import json
 import logging
 import os
@@ -34,6 +36,8 @@ IDLE_CONNECTIONS = 16  # per coordinator
 PAUSE_S_MAX = 1.0
 # Reasons of OpenSSL that a retry does not cure: a wrong certificate, or a port without TLS.
 TLS_MISMATCHES = ("CERTIFICATE_VERIFY_FAILED", "WRONG_VERSION_NUMBER")
+# The server puts this between the rows of a result and an error. It is random, so that no row has it.
+ERROR_MARK = b"\xfe" + os.urandom(8).hex().encode()
 DORIS_PREFIX = re.compile(r"^(\[[-\w]+\])?(TStatus: )?(errCode = \d, detailMessage = )?")
 
 
@@ -103,7 +107,10 @@ class Transport:
         uses_tls = self.urls[0].startswith("https:")
         self._tls = ssl.create_default_context(cafile=ca_file) if uses_tls else None
         login = base64.b64encode(f"{user}:{password}".encode()).decode()
-        self._headers = {"Authorization": f"Basic {login}"}
+        self._headers = {
+            "Authorization": f"Basic {login}",
+            "X-Tidegate-Error-Mark": ERROR_MARK.hex(),
+        }
         self._current = random.randrange(len(self.urls))
         self._open_pools()
 
@@ -147,12 +154,11 @@ class Transport:
                     body=body,
                     preload_content=not stream,
                 )
+                if not stream and ERROR_MARK in response.data:
+                    response = late_error(response.data.partition(ERROR_MARK)[2])
                 if response.status == 200:
                     return response
-                reason = error_message(response)
-            if response.status < 500:
-                raise refusal(reason, response)
-            raise Transient(f"{url}: {reason}", may_have_applied=not had_no_effect(response))
+                raise failure(response, url)
         except Transient:
             self._current = (index + 1) % len(self.urls)
             raise
@@ -252,6 +258,22 @@ def error_message(response: BaseHTTPResponse) -> str:
     if (first := body.get("FirstErrorMsg")) and first not in message:
         message += f"; the first error is: {first}"
     return message
+
+
+def late_error(text: bytes) -> BaseHTTPResponse:
+    """Returns the response that follows ERROR_MARK: its status on a line, headers and a body."""
+    file = io.BytesIO(text)
+    status = int(file.readline())
+    headers = dict(http.client.parse_headers(file))
+    return urllib3.HTTPResponse(file, headers, status)
+
+
+def failure(response: BaseHTTPResponse, peer: str) -> Exception:
+    """Returns the exception for an error response."""
+    reason = error_message(response)
+    if response.status < 500:
+        return refusal(reason, response)
+    return Transient(f"{peer}: {reason}", may_have_applied=not had_no_effect(response))
 
 
 def refusal(message: str, response: BaseHTTPResponse) -> RequestError:

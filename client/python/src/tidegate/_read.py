@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import pyarrow as pa
 from urllib3 import BaseHTTPResponse
 
-from ._http import Transient, Transport, network_errors, route
+from ._http import ERROR_MARK, Transient, Transport, failure, late_error, network_errors, route
 from ._schema import TableName
 
 PAGE_ROWS = 100_000
@@ -36,19 +36,36 @@ class _Body:
 
     pyarrow takes the end of a file for the end of the stream. A complete stream has an end marker,
     after which nothing is read, so any short read is an error here.
+
+    An error response follows ERROR_MARK, which replaces the last byte of a message or the first
+    four of the next. So a read that has reached the mark ends with the start of it.
     """
 
     closed = False
 
     def __init__(self, response: BaseHTTPResponse) -> None:
         self._response = response
+        self._ahead = b""  # read in search of the mark
 
     def read(self, size: int) -> bytes:
         with network_errors("the response broke off"):
-            data = self._response.read(size)
+            data, self._ahead = self._ahead[:size], self._ahead[size:]
+            if len(data) < size:
+                data += self._response.read(size - len(data))
+            self._check_mark(data[-4:])
         if len(data) < size:
             raise Transient("the response is truncated", may_have_applied=False)
         return data
+
+    def _check_mark(self, end: bytes) -> None:
+        seen = next((n for n in (1, 4) if end.endswith(ERROR_MARK[:n])), 0)
+        if seen == 0:
+            return
+        rest = ERROR_MARK[seen:]
+        self._ahead += self._response.read(max(len(rest) - len(self._ahead), 0))
+        if self._ahead.startswith(rest):
+            response = late_error(self._ahead[len(rest) :] + self._response.read())
+            raise failure(response, "the response broke off")
 
     def finish(self) -> None:
         """Reads the end of the HTTP body, after which the connection can be used again."""

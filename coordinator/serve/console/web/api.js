@@ -8,11 +8,17 @@ import { url } from "./url.js";
 const TIMEOUT_MS = 60_000;
 const READ_CHARS_MAX = 8 << 20;
 
+/** The server puts this between the rows of a result and an error. No row has it by chance. */
+const ERROR_MARK = crypto.getRandomValues(new Uint32Array(4)).join("-");
+const hex = (text) => [...text].map((c) => c.charCodeAt(0).toString(16)).join("");
+const MARK_HEADER = { "X-Tidegate-Error-Mark": hex(ERROR_MARK) };
+
 class ApiError extends Error {
   /** `code` is an HTTP status, the code in a response's envelope, or 0 without a response. */
-  constructor(code, text) {
+  constructor(code, text, cause) {
     super(message(text));
     this.code = code;
+    this.denied = code === 401 || code === 403 || cause === "NO_PRIVILEGE";
     this.unavailable = code === 0 || code >= 500;
   }
 }
@@ -40,6 +46,12 @@ async function readBounded({ body }) {
     text += value;
   }
   await reader.cancel();
+  const [, late] = text.split(ERROR_MARK);
+  if (late) {
+    const { code, data, msg } = JSON.parse(late.slice(late.indexOf("\r\n\r\n")));
+    const status = Number.parseInt(late, 10);
+    throw new ApiError(status === 200 ? code : status, data ?? msg);
+  }
   return { text, truncated: text.length >= READ_CHARS_MAX };
 }
 
@@ -56,7 +68,8 @@ export class Api {
     const signal = AbortSignal.any([this.signal, AbortSignal.timeout(TIMEOUT_MS)]);
     // fetch refuses a relative address if that of the page includes credentials.
     const address = location.origin + url(["api", ...path], params);
-    const response = await fetch(address, { signal, cache: "no-store", ...options }).catch(() => {
+    const init = { signal, cache: "no-store", headers: MARK_HEADER, ...options };
+    const response = await fetch(address, init).catch(() => {
       throw new ApiError(0, `No response from ${location.host}; try another coordinator.`);
     });
     if (!response.ok) throw await errorOf(response);
@@ -65,8 +78,9 @@ export class Api {
 
   /** Returns the `data` of the response's envelope. */
   async call(path, params, options) {
-    const { code, data } = await (await this.request(path, params, options)).json();
-    if (code !== 0) throw new ApiError(code, data);
+    const response = await this.request(path, params, options);
+    const { code, data } = await response.json();
+    if (code !== 0) throw new ApiError(code, data, response.headers.get("X-Tidegate-Cause"));
     return data;
   }
 
