@@ -288,6 +288,7 @@ static int print_diff(struct client *client, struct diff *d)
     }
     cli_parameter(&target, "columns", d->columns);
     cli_parameter(&target, "where", d->where);
+    cli_parameter(&target, "narrow", d->where != NULL ? "true" : NULL);
     cli_parameter(&target, "partitions", d->partitions);
     int rc = cli_download(client, &target, take_lines, d, &d->reply);
     if (rc == CLI_OK && d->stat)
@@ -309,7 +310,8 @@ int cli_diff(int argc, char **argv)
          "a precommitted transaction, instead of FROM and TO"},
         {"txn", 0, CLI_TEXT, &d.txn, 0, "ID", "the same, by the transaction's ID"},
         {"columns", 'c', CLI_TEXT, &d.columns, 0, "A,B", "print only these columns"},
-        {"where", 0, CLI_ANY_TEXT, &d.where, 0, "CONDITION", "compare only rows that match"},
+        {"where", 0, CLI_ANY_TEXT, &d.where, 0, "CONDITION",
+         "only changes whose old or new row matches"},
         {"partitions", 0, CLI_TEXT, &d.partitions, 0, "P,Q", "compare only these partitions"},
         {"stat", 0, CLI_BOOL, &d.stat, 0, NULL, "print only the numbers of rows"}};
     const struct cli_usage usage = {

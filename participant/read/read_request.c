@@ -455,6 +455,8 @@ static int get_all(struct parser *p, struct read_request *request)
         err = get_count_keys(p, request);
     if (err == 0 && request->kind == READ_CHANGES)
         err = reads_precommit ? get_precommit_changes(p, request) : get_changes(p, request);
+    if (err == 0 && request->kind == READ_CHANGES)
+        err = get_bool(p, "narrow", &request->narrows);
     if (err == 0 && request->kind == READ_CHANGES && request->limit > READ_CHANGES_LIMIT_MAX)
         err =
             tg_fail(p->msg, TG_INVALID, "limit of _changes is at most %d", READ_CHANGES_LIMIT_MAX);
@@ -503,9 +505,9 @@ const char *const *read_request_parameters(enum read_kind kind, size_t *count)
     static const char *const check[] = {"txn_id", "label", "count_keys", "omitted"};
     static const char *const get[] = {ROW_PARAMETERS, "key"};
     static const char *const range[] = {ROW_PARAMETERS, "from", "to"};
-    static const char *const changes[] = {COMMON_PARAMETERS, "after",   "until",
-                                          "token",           "wait_ms", "mode",
-                                          "before",          "txn_id",  "label"};
+    static const char *const changes[] = {COMMON_PARAMETERS, "after", "until",  "token",
+                                          "wait_ms",         "mode",  "before", "txn_id",
+                                          "label",           "narrow"};
     static const char *const history[] = {COMMON_PARAMETERS, "after", "until",
                                           "token",           "key",   "before"};
     static const char *const database[] = {"after",  "until", "token",  "wait_ms",    "mode",

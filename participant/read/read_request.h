@@ -46,6 +46,7 @@ struct read_request {
     bool checks_versions; /* they come from a client, who may have them from another table */
     enum feed_mode mode;
     bool with_before; /* _changes: an update is two rows, the old one and the new one */
+    bool narrows;     /* _changes: as in table_diff */
     bool of_database; /* _changes: of all tables */
     bool local;       /* consistency=local */
     char columns[READ_TEXT_BYTES]; /* "" = all visible columns */

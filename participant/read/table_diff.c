@@ -29,7 +29,8 @@ struct side {
     const struct vector **keys; /* the key columns among them */
     uint32_t row, rows;         /* equal only at the end */
     struct buf key;             /* of `row`; empty at the end */
-    bool marked;                /* the rows from `mark` on are buffered */
+    struct buf rejected; /* a byte for each buffered row if rejected ones are kept; or empty */
+    bool marked;         /* the rows from `mark` on are buffered */
     uint32_t mark;
 };
 
@@ -55,6 +56,11 @@ static struct diff_row current(const struct side *s)
     return (struct diff_row){s->columns, s->row};
 }
 
+static bool is_selected(const struct side *s)
+{
+    return s->rejected.len == 0 || s->rejected.data[s->row] == 0;
+}
+
 /* Empties the buffer, except for the marked rows if they are few enough. */
 static int discard_rows(struct side *s)
 {
@@ -74,6 +80,7 @@ static int discard_rows(struct side *s)
             err = vector_append_range(&s->columns[i], &all, s->mark, kept);
         vector_close(&all);
     }
+    buf_clear(&s->rejected); /* a side that has any is never marked */
     s->row = s->rows = kept;
     s->mark = 0;
     return err;
@@ -89,16 +96,28 @@ static int append_rows(struct side *s, const struct vector *columns, uint32_t be
     return err;
 }
 
-static int append_selected(struct side *s, struct read_filter *filter, const struct vector *columns,
-                           uint32_t rows)
+/* Narrowing needs the rejected half of an update. A DUPLICATE table has no updates. */
+static int append_filtered(struct side *s, const struct table_diff *diff,
+                           const struct vector *columns, uint32_t rows)
 {
-    if (filter == NULL)
+    const bool keeps_rejected = diff->narrows && s->point.schema.key_model != KEY_DUPLICATE;
+
+    if (diff->filter == NULL)
         return append_rows(s, columns, 0, rows);
-    int err = read_filter_run(filter, columns, rows);
-    for (uint32_t row = 0; row < rows && err == 0; row++)
-        if ((err = read_filter_selects(filter, row)) > 0)
+    int err = read_filter_run(diff->filter, columns, rows);
+    for (uint32_t row = 0; row < rows && err == 0; row++) {
+        const int selected = read_filter_selects(diff->filter, row);
+
+        if (selected < 0)
+            return selected;
+        if (keeps_rejected)
+            buf_append_u8(&s->rejected, selected == 0);
+        else if (selected > 0)
             err = append_rows(s, columns, row, 1);
-    return err;
+    }
+    if (err != 0 || !keeps_rejected)
+        return err;
+    return s->rejected.err != 0 ? s->rejected.err : append_rows(s, columns, 0, rows);
 }
 
 /* Makes s->row and s->key valid. */
@@ -115,7 +134,7 @@ static int load_row(const struct merge *m, struct side *s)
         if (err != 0 || rows == 0)
             return err;
         s->batch = MIN(2 * s->batch, BLOCK_ROWS);
-        err = append_selected(s, m->diff->filter, columns, rows);
+        err = append_filtered(s, m->diff, columns, rows);
     }
     if (err == 0)
         row_key_encode(s->keys, s->point.schema.key_count, s->row, &s->key);
@@ -173,6 +192,7 @@ static void side_close(struct side *s)
     free(s->keys);
     free(s->tablets);
     buf_close(&s->key);
+    buf_close(&s->rejected);
 }
 
 static bool add_tablet(struct side *s, const struct partition *partition, uint32_t tablet)
@@ -240,6 +260,8 @@ static int advance_both(struct merge *m)
 /* Reports a row that only this side has, and moves past it. */
 static int report(const struct merge *m, struct side *s)
 {
+    if (!is_selected(s))
+        return advance(m, s);
     int err = s == &m->before ? m->change(m->data, buf_slice(&s->key), current(s), absent)
                               : m->change(m->data, buf_slice(&s->key), absent, current(s));
 
@@ -250,7 +272,8 @@ static int compare_images(struct merge *m)
 {
     int err = 0;
 
-    if (m->diff->all_differ || !rows_equal(&m->before, &m->after))
+    if ((is_selected(&m->before) || is_selected(&m->after)) &&
+        (m->diff->all_differ || !rows_equal(&m->before, &m->after)))
         err = m->change(m->data, buf_slice(&m->after.key), current(&m->before), current(&m->after));
     return err != 0 ? err : advance_both(m);
 }

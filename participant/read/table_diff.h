@@ -17,6 +17,7 @@ struct table_diff {
     bool all_differ;            /* also report the rows that are equal */
     bool whole_keys;            /* report all rows of a DUPLICATE key if any of them differs */
     struct read_filter *filter; /* rows that it rejects count as absent; may be NULL */
+    bool narrows; /* instead, it rejects a change unless it selects the old or the new row */
 };
 
 struct diff_row {

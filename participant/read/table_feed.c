@@ -284,7 +284,8 @@ static int write_difference(struct table_feed *f, const char *action, bool only_
                               .before = f->before,
                               .after = f->point->txn != 0 ? f->before : f->version->version,
                               .all_differ = f->version->revives_column,
-                              .filter = f->images.filter};
+                              .filter = f->images.filter,
+                              .narrows = f->request->narrows};
     int err = check_token(f, TOKEN_KEY);
 
     if (f->request->token.kind == TOKEN_KEY && f->before == f->point->after) {

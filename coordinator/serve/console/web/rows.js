@@ -13,7 +13,7 @@ const INVISIBLE = /([\p{Cc}\p{Bidi_Control}\u200b\ufeff]+)/u;
 const ESCAPES = { "\t": "\\t", "\n": "\\n", "\r": "\\r" };
 const escapeChar = (c) => ESCAPES[c] ?? `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`;
 
-function visibleText(text) {
+export function visibleText(text) {
   const span = h("span");
   text.split(INVISIBLE).forEach((part, i) => {
     span.append(i % 2 === 0 ? part : muted([...part].map(escapeChar).join("")));
@@ -104,15 +104,17 @@ export async function versionChanges(view, { db, table }, version) {
   const { where, token } = view.params;
   const table_id = await tableId(view.api, { db, table });
   const start = token ? { token } : { table_id, after: version - 1 };
-  const params = { ...start, until: version, where, mode: "net", before: true, limit: PAGE_ROWS };
+  const condition = where && { where, narrow: true };
+  const form = { mode: "net", before: true, limit: PAGE_ROWS };
+  const params = { ...start, until: version, ...condition, ...form };
   // The feed refuses to name the columns if one of them is called _op or the like.
   const [{ names }, { rows, truncated, next }] = await Promise.all([
     scan(view.api, { db, table }, { table_id, version, limit: 1 }),
     view.api.rows([db, table, "_changes"], params, CHANGES_MAX),
   ]);
   if (rows.length === 0 && !truncated && !next && !token) {
-    const subject = where ? "The matching rows" : "The rows";
-    return empty("No difference", `${subject} are the same as in version ${version - 1}.`);
+    if (where) return empty("No changed row matches", "Neither its old nor its new values do.");
+    return empty("No rows changed", `They are the same as in version ${version - 1}.`);
   }
   const { element, totals } = changeGrid(names, rows);
   return [
