@@ -8,6 +8,7 @@
 
 #include "client/cli/table_print.h"
 #include "client/client.h"
+#include "client/import/input_paths.h"
 
 static bool has(const struct json_value *object, const char *key)
 {
@@ -24,18 +25,25 @@ static const struct json_value *entry_at(const struct json_value *instant, size_
     return index < json_value_count(tables) ? json_value_at(tables, index) : NULL;
 }
 
-/* An abort reason can quote loaded data, which must not control the terminal. */
-static void print_text(const char *before, const struct json_value *object, const char *key,
-                       const char *after)
+static void print_between(const char *before, struct slice text, const char *after)
 {
-    struct slice text = member_text(object, key);
-
     if (text.len == 0)
         return;
     fputs(before, stdout);
     for (size_t i = 0; i < text.len; i++)
         putchar(text.data[i] < ' ' ? ' ' : text.data[i]);
     fputs(after, stdout);
+}
+
+static void print_text(const char *before, const struct json_value *object, const char *key,
+                       const char *after)
+{
+    print_between(before, member_text(object, key), after);
+}
+
+static struct slice comment_of(const struct json_value *instant)
+{
+    return input_paths_strip(client_json_str(instant, "comment", ""));
 }
 
 static const char *state_key(const struct json_value *instant)
@@ -58,13 +66,15 @@ static void print_entry_line(const struct json_value *instant, const struct json
     else
         printf("  %10s  %10s", "-", "-");
     print_text("  ", instant, "label", "");
-    print_text("  \"", instant, "comment", "\"");
+    print_between("  \"", comment_of(instant), "\"");
     if (!completed)
         print_text("  (", instant, state_key(instant), ")");
     if (json_value_bool(json_value_get(instant, "automatic")))
         fputs("  (automatic)", stdout);
     if (json_value_bool(json_value_get(entry, "lost")))
         fputs("  (lost)", stdout);
+    if (has(entry, "undone"))
+        fputs("  (undone)", stdout);
     if (!slice_equal_str(member_text(instant, "action"), "rollback")) /* too long for a line */
         print_text("  (", instant, "reason", ")");
     putchar('\n');
@@ -126,6 +136,9 @@ static void print_entry_details(const struct json_value *entry)
     }
     if (json_value_bool(json_value_get(entry, "lost")))
         puts("Lost:        some of its rows were declared lost");
+    if (has(entry, "undone"))
+        printf("Undone:      by a later %s\n",
+               slice_equal_str(member_text(entry, "undone"), "reverted") ? "revert" : "restore");
     if (client_json_uint(entry, "rowsets") > 0) {
         fputs("Written:     ", stdout);
         print_written(entry);
@@ -163,7 +176,7 @@ void instant_print_details(const struct json_value *instant, bool first)
     print_text(" (", instant, state_key(instant),
                json_value_bool(json_value_get(instant, "automatic")) ? ", automatic)\n" : ")\n");
     print_text("Label:       ", instant, "label", "\n");
-    print_text("Comment:     ", instant, "comment", "\n");
+    print_between("Comment:     ", comment_of(instant), "\n");
     print_text("Transaction: ", instant, "txn", "\n");
     print_text("User:        ", instant, "user", "\n");
     print_text("Requested:   ", instant, "requested", "\n");

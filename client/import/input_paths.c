@@ -107,3 +107,12 @@ struct input_paths input_paths_parse(const char *comment)
     }
     return found;
 }
+
+struct slice input_paths_strip(const char *comment)
+{
+    const char *start = strrchr(comment, '[');
+
+    if (start == NULL || input_paths_parse(start).count == 0 || strchr(start, ']')[1] != '\0')
+        return slice_str(comment);
+    return slice_of(comment, (size_t)(start - comment) - (start > comment && start[-1] == ' '));
+}

@@ -20,6 +20,8 @@ struct input_paths input_paths_of(const struct upload *uploads, size_t count);
 bool input_paths_overlap(const struct input_paths *a, const struct input_paths *b);
 /* Prints the text for a comment. */
 void input_paths_print(const struct input_paths *paths, char text[INPUT_PATHS_TEXT_BYTES]);
+/* The part of a comment that its user wrote. */
+struct slice input_paths_strip(const char *comment);
 /* Reads the last such text of a comment. Without one, the result is all zero. */
 struct input_paths input_paths_parse(const char *comment);
 

@@ -343,9 +343,7 @@ def test_label_and_comment_name_a_run(cluster, tmp_path):
         assert "other contents or flags" in tide.run(*command, flag, status=1)
     c.load_ok("t", b"2\n", {"label": "curl", "comment": "[files of the first of May] sent again"})
     assert "could not be compared" in tide.run(*command[:-1], "--label=curl")
-    assert '"the nightly run [paths ' in tide.run(
-        "tidegate", "timeline", "--url", c.address(), "d.t"
-    )
+    assert '"the nightly run"' in tide.run("tidegate", "timeline", "--url", c.address(), "d.t")
     path.write_text("3\n")
     assert "other contents" in tide.run(*command, status=1)
 

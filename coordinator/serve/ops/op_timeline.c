@@ -11,6 +11,7 @@
 #include "coordinator/leader/archive/timeline_scan.h"
 #include "coordinator/machine/state/archive_expiry.h"
 #include "coordinator/machine/state/txn_access.h"
+#include "coordinator/machine/state/undo_history.h"
 #include "coordinator/serve/ops/op_call.h"
 #include "sql/expr/like.h"
 
@@ -154,14 +155,25 @@ static void print_partitions(const struct instant *instant, const struct instant
     json_writer_array_end(out);
 }
 
+static void print_fate(const struct table *table, version_t version, struct json_writer *out)
+{
+    const enum undo_status status =
+        version <= table->visible ? undo_history_status(table, version, version, table->visible)
+                                  : UNDO_NONE;
+
+    if (table_version_is_lost(table, version))
+        json_member_bool(out, "lost", true);
+    if (status == UNDO_REVERTED || status == UNDO_RESTORED)
+        json_member_str(out, "undone", status == UNDO_REVERTED ? "reverted" : "restored");
+}
+
 /* table is NULL if it has been dropped. */
 static void print_entry(const struct table *table, const struct instant *instant,
                         const struct instant_table *entry, struct json_writer *out)
 {
     print_uint_or_null(out, "version", entry->version);
-    if (table != NULL && instant->txn != 0 && entry->version != 0 &&
-        table_version_is_lost(table, entry->version))
-        json_member_bool(out, "lost", true);
+    if (table != NULL && instant->txn != 0 && entry->version != 0)
+        print_fate(table, entry->version, out);
     json_member_uint(out, "rows", entry->rows);
     if (instant->txn == 0)
         return;
