@@ -123,9 +123,13 @@ int users_check(const struct users *users, const char *name, uint32_t need, cons
         return 0;
     if (strcmp(db, SYSTEM_DB) == 0)
         need = PRIV_ADMIN;
+    if (need == NEED_LOAD_IN_DB)
+        return tg_fail(msg, CAUSE_NO_PRIVILEGE,
+                       "Access denied; user '%s' needs LOAD_PRIV on the transaction's tables in "
+                       "database %s for this operation",
+                       name, db);
     return tg_fail(msg, CAUSE_NO_PRIVILEGE, "Access denied; user '%s' needs %s for this operation",
-                   name,
-                   grant_describe(need == NEED_LOAD_IN_DB ? PRIV_LOAD : need, db, table, text));
+                   name, grant_describe(need, db, table, text));
 }
 
 int users_check_new_name(const struct users *users, const char *name, uint32_t held, const char *db,

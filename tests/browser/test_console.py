@@ -167,6 +167,64 @@ def test_undo_refuses_a_table_that_took_the_name(c, console, swap_before):
     assert len(c.scan("s")) == len(c.scan("s2")) == 2
 
 
+def test_a_sent_request_cannot_be_canceled(c, console):
+    for value in "ab":
+        c.load_ok("t", f"1\t{value}\n")
+    page = console(c, "#/tables/d/t?version=2")
+    click(page, "Undo…", "button")
+    sees(page, "Later loads stay.")
+    held = []
+    page.route("**/_revert?*", lambda route: held.append(route))
+    click(page, "Revert version 2", "button")
+    expect(page.locator("dialog button:enabled")).to_have_count(0)
+    for _ in range(3):
+        page.keyboard.press("Escape")
+    expect(page.get_by_role("dialog")).to_contain_text("The request has been sent")
+    held[0].continue_()
+    sees(page, "Reverts version")
+    expect(page.locator(".selectable", has_text="undone").locator("td").first).to_have_text("2")
+
+
+def test_a_version_says_what_it_did(c, console, tmp_path):
+    c.create_table("p", "k INT, price INT, note STRING", "UNIQUE")
+    c.load_ok("p", "1\t2\ta\n2\t2\ta\n3\t2\ta\n")
+    (tmp_path / "p.csv").write_text("k,price,note\n1,180,a\n2,180,a\n3,3,a\n4,500,a\n")
+    tide.run("tidegate", "load", "d.p", tmp_path / "p.csv", "--url", c.address())
+    c.sql("ALTER TABLE d.p DROP COLUMN note")
+    page = console(c, "#/tables/d/p?version=2")
+    for condition, totals in ("price > 100", "1 inserted, 2"), ("price < 100", "0 inserted, 3"):
+        enter(page, "Condition", condition)
+        sees(page, f"{totals} updated, 0 deleted")
+        sees(page, "2 → 180")
+    expect(page.locator("body")).not_to_contain_text("[paths")
+
+
+def test_late_error_and_a_typed_statement(c, console):
+    c.load_ok("t", "".join(f"{k}\t{'v' * 40}\n" for k in range(60_000)))
+    page = console(c, "#/sql")
+    statement = f"SELECT v, {2**63 - 1} - 59990 + k FROM d.t"
+    page.get_by_label("Statement").fill(statement)
+    click(page, "Tables")
+    sees(page, "Last change")
+    page.go_back()
+    expect(page.get_by_label("Statement")).to_have_value(statement)
+    click(page, "Run", "button")
+    expect(page.get_by_role("alert")).to_contain_text("out of range")
+
+
+def test_a_refusal_is_not_retried(c, console):
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    c.sql("GRANT SELECT_PRIV ON d.other TO ann")
+    page = console(c, "#/tables/d/t", user="ann", password="pw")
+    sees(page, "Access denied")
+    expect(page.locator("body")).not_to_contain_text("Retrying")
+    txn = c.load_ok("t", "1\ta\n", {"two_phase_commit": "true"})["TxnId"]
+    headers = {"txn_id": txn, "txn_operation": "commit"}
+    ann = tide.basic_auth("ann", "pw")
+    response = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", headers, auth=ann)
+    assert "LOAD_PRIV on the transaction's tables" in response.json()["msg"]
+
+
 def test_undo_the_bad_load_of_the_playground(cluster, console):
     c = cluster(start=False)
     env = {"TIDEGATE_BIN": tide.BIN, "TMPDIR": c.top, "PORT_OFFSET": str(c.ports.offset)}
@@ -259,7 +317,9 @@ def test_load_that_a_check_rejected_is_listed(c, console, tmp_path):
 
 def test_load_that_changed_a_value_is_listed(c, console):
     c.create_table("rounded", "k INT, v INT")
-    c.load_ok("rounded", "1\t2.75\n", {"label": "lossy", "comment": "the nightly run"})
+    c.load_ok(
+        "rounded", "1\t2.75\n", {"label": "lossy", "comment": "the nightly run", "exact": "false"}
+    )
     page = console(c, "#/failed-loads")
     sees(page, "Values changed")
     click(page, "lossy")
@@ -356,7 +416,7 @@ def test_timeline_pages_links_and_bars(c, console):
     c.sql("ALTER TABLE d.t RENAME COLUMN v w")
     c.sql("TRUNCATE TABLE d.t")
     for version, column, text in (
-        ("54", "", "No difference"),
+        ("54", "", "No rows changed"),
         ("55", "w", "100 deleted"),
         ("8", "v", "v8"),
     ):
@@ -428,6 +488,7 @@ def test_review_and_commit_a_waiting_load(c, console):
     click(page, "Commit monday", "button")
     click(page, "Commit transaction", "button")
     sees(page, "No open transactions")
+    sees(page, f"Committed transaction {txn}.")
     assert c.scan("t")[0] == ["1", "new"] and len(c.scan("u")) == 301
     page.goto(f"/ui#/transactions/{txn}")
     sees(page, "not waiting for a commit")
@@ -455,6 +516,7 @@ def test_review_of_many_tables_and_without_select_priv(c, console):
     click(page, "Abort first", "button")
     click(page, "Abort transaction", "button")
     sees(page, "Open transactions")
+    sees(page, f"Aborted transaction {first}.")
     assert c.load_state("first") == "ABORTED"
 
     c.sql("CREATE USER loader IDENTIFIED BY 'pw'")
@@ -610,6 +672,7 @@ def test_recycle_bin_events_and_users(c, console):
     page.get_by_role("dialog").get_by_label("Name").fill("old")
     page.keyboard.press("Enter")
     expect(rows).to_have_count(1)
+    sees(page, "Recovered table d.t.")
     assert c.scan("old") == [["1", "old"]]
 
     rows.get_by_text("Purge…").press("Enter")
@@ -769,6 +832,24 @@ def test_jobs(c, console, runs_kafka_client):
     refresh_until(page, "stopped by user 'root'")
 
 
+def test_filter_finds_a_job_that_retries(c, console):
+    c.sql(f"CREATE EXPORT d.fine ON t TO 'file://{c.folder}/exports/fine'")
+    page = console(c, "#/jobs?q=retrying")
+    sees(page, "Nothing matches")
+
+    def with_error(route):
+        statement = json.loads(route.request.post_data)["stmt"]
+        result = c.sql(statement)
+        if "EXPORT" in statement:
+            names = [column["name"] for column in result["meta"]]
+            result["data"][0][names.index("LastError")] = "the disk is busy"
+        route.fulfill(json={"code": 0, "data": result})
+
+    page.route("**/query/internal", with_error)
+    refresh_until(page, "the disk is busy")
+    page.unroute_all(behavior="ignoreErrors")
+
+
 def test_exports(c, console):
     page = console(c, "#/jobs")
     sees(page, "No Exports")
@@ -778,12 +859,12 @@ def test_exports(c, console):
     refresh_until(page, "1 of 1")
     cells = page.get_by_label("Exports").get_by_role("cell")
     size = re.compile(r"^[1-9].*B$")
-    expect(cells).to_have_text(["lake", "d.t", location, "RUNNING", "1 of 1", "", size, ""])
+    expect(cells).to_have_text(["lake", "d.t", location, "RUNNING", "1 of 1", "none", size, ""])
     c.sql("PAUSE EXPORT FOR d.lake")
     c.load_ok("t", "2\tb\n")
     refresh_until(page, "1 of 2")
     expect(cells.nth(3)).to_have_text("PAUSED")
-    refresh_until(page, "the lag is shown", cells.nth(5).inner_text)
+    refresh_until(page, "the lag is shown", lambda: cells.nth(5).inner_text() != "none")
     fits_a_phone(page)
     c.sql("STOP EXPORT FOR d.lake")
     refresh_until(page, "stopped by user 'root'")

@@ -73,11 +73,20 @@ export function field(name, value, href, attributes) {
   return h("form", { onsubmit }, input);
 }
 
+/** Shows a notice above every page, until the user's next click or key. */
+function announce(text) {
+  const element = h("div.announcement", notice("good", text));
+  document.body.append(element);
+  for (const type of ["click", "keydown"])
+    addEventListener(type, () => element.remove(), { once: true });
+}
+
 /**
- * Asks before running an action. If that fails, the dialog stays open with the error. It cannot be
- * confirmed until the optional promise `ready` is fulfilled.
+ * Asks before running an action. If that fails, the dialog stays open with the error; otherwise the
+ * optional text `done` is shown. It cannot be confirmed until the optional promise `ready` is
+ * fulfilled.
  */
-export function confirmAction({ title, body, verb, action, ready, style = "danger" }) {
+export function confirmAction({ title, body, verb, action, done, ready, style = "danger" }) {
   const outcome = h("div");
   const proceed = h(`button.${style}`, { onclick: run, disabled: Boolean(ready) }, verb);
   const cancel = h("button", { autofocus: true, onclick: () => dialog.close() }, "Cancel");
@@ -88,15 +97,22 @@ export function confirmAction({ title, body, verb, action, ready, style = "dange
     if (key === "Enter" && target.matches("input")) proceed.click();
   }
   async function run() {
-    proceed.disabled = true;
+    // The request cannot be taken back, so nothing may close the dialog as if it could.
+    const buttons = dialog.querySelectorAll("button");
+    const holdEscape = (event) => event.key === "Escape" && event.preventDefault();
+    addEventListener("keydown", holdEscape);
+    for (const button of buttons) button.disabled = true;
+    outcome.replaceChildren(notice("info", "The request has been sent…"));
     try {
       await action();
       dialog.close();
+      if (done) announce(done);
     } catch (error) {
       const doubt = error.unavailable && " The request may have been applied all the same.";
       outcome.replaceChildren(notice("bad", error.message, doubt));
-      proceed.disabled = false;
     }
+    removeEventListener("keydown", holdEscape);
+    for (const button of buttons) button.disabled = false;
   }
   ready?.then(() => (proceed.disabled = false)).catch(() => {}); // the body shows the error
   document.body.append(dialog);

@@ -4,7 +4,7 @@ import { missingNotice } from "./charts.js";
 import { badge, card, empty, facts, footer, grid, h, heading, link, notice } from "./dom.js";
 import { count, exactTime, message, plural, time } from "./format.js";
 import { filterField, pagedGrid } from "./list.js";
-import { value } from "./rows.js";
+import { value, visibleText } from "./rows.js";
 import { fullName, tableLink } from "./tables.js";
 import { pageHref } from "./url.js";
 
@@ -21,8 +21,22 @@ function outcome(load) {
   return load.status === "unknown" ? badge("warn", "Unknown") : badge("bad", "Failed");
 }
 
-const explanation = (load) =>
-  succeeded(load) && !hasChanges(load) ? "Loaded without its bad rows." : message(load.message);
+/** Says where the first bad row is and what is wrong with it, unless the message does. */
+function explanation(load) {
+  const { file, first_error: first } = load;
+  const text =
+    succeeded(load) && !hasChanges(load) ? "Loaded without its bad rows" : message(load.message);
+  const prefix = file && !text.includes(`"${file}"`) ? `${file}: ` : "";
+  const isQuoted = !first || text.includes(first.slice(0, -1)); // its last character may be cut
+  return visibleText(
+    isQuoted ? prefix + text : `${text.replace(/\.$/, "")}. The first bad row: ${prefix}${first}`,
+  );
+}
+
+function badRowCount({ filtered_rows: bad, total_rows: total, stopped_early }) {
+  if (!stopped_early) return `${count(bad)} of ${count(total)}`;
+  return `${count(bad)} in the first ${plural(total, "row")}. Reading stopped early, so there may be more.`;
+}
 
 const loadLink = (load, text) => link(pageHref(["failed-loads"], { load: loadId(load) }), text);
 
@@ -33,8 +47,12 @@ const COLUMNS = [
   ["User", (load) => load.user],
   ["Outcome", outcome],
   ["Message", explanation, "wrap"],
-  ["Bad rows", (load) => count(load.filtered_rows), "number"],
+  ["Bad rows", (load) => count(load.filtered_rows) + (load.stopped_early ? "+" : ""), "number"],
 ];
+
+/** An entry of an error log. */
+const BAD_ROW =
+  /Reason: (?:(?<place>(?:line|row) \d+): )?(?<reason>.*?)(?:\. src file \[(?<file>.*?)\])?\. src line \[(?<input>.*?)\]; \n(?=Reason: |$)/gsy;
 
 /** A notice with a link to the bad rows of a transaction, if they are still known. */
 export async function badRowsNotice(api, { db, table }, txn) {
@@ -60,11 +78,13 @@ async function badRows(api, load) {
     if (error.code !== 404) throw error;
     return empty("No longer available", "Bad rows are kept for up to 48 hours.");
   }
-  const rows = [...log.matchAll(/Reason: (.*?)\. src line \[(.*?)\]; \n(?=Reason: |$)/gsy)];
+  const rows = [...log.matchAll(BAD_ROW)].map((match) => match.groups);
   const columns = [
-    ["Input", ([, , line]) => value(line), "value"],
-    ["Reason", ([, reason]) => reason, "wrap"],
-  ];
+    rows.some((row) => row.file) && ["File", (row) => visibleText(row.file ?? ""), "wrap"],
+    rows.some((row) => row.place) && ["Position", (row) => row.place],
+    ["Input", (row) => value(row.input), "value"],
+    ["Reason", (row) => visibleText(row.reason), "wrap"],
+  ].filter(Boolean);
   const more = load.filtered_rows > rows.length;
   return [grid(rows, columns), more && footer(`Only the first ${rows.length} are kept.`)];
 }
@@ -84,7 +104,7 @@ async function details(view) {
     Transaction: load.txn > 0 && load.txn,
     Participant: load.participant > 0 && load.participant,
     Rows: isAborted(load) && count(load.total_rows),
-    "Bad rows": !isAborted(load) && `${count(load.filtered_rows)} of ${count(load.total_rows)}`,
+    "Bad rows": !isAborted(load) && badRowCount(load),
     "Changed values": load.changed_values > 0 && count(load.changed_values),
     "Values of unknown fields": load.unknown_fields > 0 && count(load.unknown_fields),
   });
@@ -101,7 +121,7 @@ async function details(view) {
 
 async function list(view) {
   const result = await view.api.call(["_load_errors"]);
-  const text = (load) => [load.label, fullName(load), load.user, load.message].join(" ");
+  const text = (load) => [load.label, fullName(load), load.user, load.file, load.message].join(" ");
   return [
     missingNotice(result),
     result.loads.length === 0

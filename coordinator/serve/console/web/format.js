@@ -29,6 +29,9 @@ export const exactTime = (us) => `${time(us)}.${String(us % 1e6).padStart(6, "0"
 export const message = (text) =>
   text.replace(/^(\[[A-Z_]+\])?(TStatus: )?(errCode = \d+, detailMessage = )?/, "");
 
+/** A load's comment without the hashes that `tidegate load` appends for its own use. */
+export const comment = (text) => text?.replace(/ ?\[paths( [0-9a-f]{8})+( \.\.\.)?\]$/, "") || null;
+
 export const sqlName = (name) => `\`${name.replaceAll("`", "``")}\``;
 export const shellWord = (word) =>
   /^[\w.:/-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;

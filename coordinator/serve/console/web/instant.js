@@ -2,7 +2,7 @@
 // The details of the instant that is selected in a timeline, and how to undo it.
 import { card, confirmAction, empty, facts, field, h, notice, tab } from "./dom.js";
 import { badRowsNotice } from "./failed_loads.js";
-import { bytes, count, exactTime, message, plural, shellWord } from "./format.js";
+import { bytes, comment, count, exactTime, message, plural, shellWord } from "./format.js";
 import { versionChanges, versionRows } from "./rows.js";
 import { fullName } from "./tables.js";
 import { tableHref } from "./url.js";
@@ -11,13 +11,24 @@ import { tableHref } from "./url.js";
 export const versionOf = ({ txn, state, version }) =>
   txn && state === "COMPLETED" ? version : null;
 
+const isUndo = ({ action }) => action === "restore" || action === "revert";
+
+/** What an ALTER TABLE did, or null. The reason of an instant without a version is a failure. */
+export const alterationOf = (it) => (versionOf(it) && !isUndo(it) && it.reason) || null;
+
+const UNDONE = {
+  reverted: "A later version has reverted this one.",
+  restored: "A later version has restored the table to an earlier one.",
+};
+
 function instantFacts(instant) {
   const { txn, statistics, partitions, partition_count } = instant;
   const names = partitions?.slice(0, 5).map(({ name }) => name);
   const others = partition_count - names?.length;
   return facts({
     Label: instant.label,
-    Comment: instant.comment,
+    Comment: comment(instant.comment),
+    Altered: alterationOf(instant),
     User: instant.user,
     Transaction: txn && `${txn} (${instant.transaction_state})`,
     Requested: exactTime(instant.requested_us),
@@ -164,9 +175,8 @@ export function instantCard(view, table, instant) {
   const version = versionOf(instant);
   const body = [
     instantFacts(instant),
-    !["restore", "revert"].includes(instant.action) &&
-      instant.reason &&
-      notice("bad", message(instant.reason)),
+    !version && !isUndo(instant) && instant.reason && notice("bad", message(instant.reason)),
+    instant.undone && notice("info", UNDONE[instant.undone]),
     instant.lost && notice("bad", "Rows of this version were declared lost."),
     instant.txn &&
       h(

@@ -5,12 +5,16 @@ import { bytes, count, duration, message } from "./format.js";
 import { filterField, pagedGrid } from "./list.js";
 import { pageHref } from "./url.js";
 
-const TONES = { RUNNING: "good", FINISHED: "good", PAUSED: "warn", CANCELLED: "bad" };
+const TONES = {
+  RUNNING: "good",
+  FINISHED: "good",
+  RETRYING: "warn",
+  PAUSED: "warn",
+  CANCELLED: "bad",
+};
 
-const state = (job) =>
-  job.OtherMsg || job.LastError
-    ? badge("warn", "RETRYING")
-    : badge(TONES[job.State] ?? "plain", job.State);
+const stateName = (job) => (job.OtherMsg || job.LastError ? "RETRYING" : job.State);
+const state = (job) => badge(TONES[stateName(job)] ?? "plain", stateName(job));
 
 function lag(job) {
   const partitions = Object.values(JSON.parse(job.Lag));
@@ -65,13 +69,13 @@ const EXPORT_COLUMNS = [
   ["Location", (job) => job.Location, "wrap"],
   ["State", state],
   ["Version", (job) => job.TableName !== "*" && `${job.Version} of ${job.LatestVersion}`, "number"],
-  ["Lag", (job) => (job.LagSeconds > 0 ? duration(job.LagSeconds * 1e6) : ""), "number"],
+  ["Lag", (job) => (job.LagSeconds > 0 ? duration(job.LagSeconds * 1e6) : "none"), "number"],
   ["Size", (job) => bytes(Number(job.Bytes)), "number"],
   ["Message", (job) => explanation(job.LastError || job.Reason), "wrap"],
 ];
 
 function section(view, title, statement, columns, hint) {
-  const text = (job) => [job.Name, job.Label, job.DbName, job.TableName, job.State].join(" ");
+  const text = (job) => [job.Name, job.Label, job.DbName, job.TableName, stateName(job)].join(" ");
   const ended = (job) => ["STOPPED", "CANCELLED", "FINISHED"].includes(job.State);
   async function list() {
     const jobs = (await view.api.sql(statement)).reverse().sort((a, b) => ended(a) - ended(b));

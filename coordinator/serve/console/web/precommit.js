@@ -33,6 +33,7 @@ function commitButton(view, txn, shownUs) {
         h("label", unchanged, " Only if its tables have not changed since this page was opened"),
       ],
       verb: "Commit transaction",
+      done: `Committed transaction ${txn.txn}.`,
       style: "primary",
       action: async () => {
         await view.api.finish(txn, "commit", unchanged.checked ? { if_version: shownUs } : {});

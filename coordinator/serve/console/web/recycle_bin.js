@@ -30,6 +30,7 @@ function confirmRecover(view, entry) {
       h("label", muted("Name "), name),
     ],
     verb: "Recover",
+    done: `Recovered ${titleOf(entry)}.`,
     style: "primary",
     action: () => post(view, entry, "recover", { as: name.value.trim() }),
   });
@@ -43,6 +44,7 @@ function confirmPurge(view, entry) {
     title: `Purge ${titleOf(entry)}?`,
     body: [entryFacts(entry), notice("warn", `${loss} This cannot be undone.`)],
     verb: "Purge permanently",
+    done: `Purged ${titleOf(entry)}.`,
     action: () => post(view, entry, "purge"),
   });
 }

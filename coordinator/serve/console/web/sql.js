@@ -13,6 +13,9 @@ const HISTORY_CHARS_MAX = 10_000;
 /** Statements on passwords and the sources of jobs, URLs (which may be signed), and telling names. */
 const SECRET = /identified|passw|kafka|infile|:\/\/|secret|token|credential|(access|api).?key/i;
 
+/** What the page's fields had when it was left. Only in memory, because it may hold a password. */
+let draft;
+
 /** The history of one user, newest first. It is empty if the browser refuses storage. */
 class History {
   constructor(user) {
@@ -73,6 +76,8 @@ export function sqlPage(view) {
     onkeydown: (e) => e.key === "Enter" && (e.ctrlKey || e.metaKey) && form.requestSubmit(),
   });
   const database = h("input", { ...unassisted, value: history.list()[0]?.db, size: 16 });
+  if (draft) [database.value, editor.value] = draft;
+  view.signal.addEventListener("abort", () => (draft = [database.value, editor.value]));
   const tools = [h("label", muted("Database "), database), muted("Ctrl+Enter runs it")];
   const form = h(
     "form.card.editor",

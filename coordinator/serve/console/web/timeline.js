@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A table's timeline, one page at a time, with a bar from request to completion for each instant.
-import { card, empty, field, footer, grid, h, link, muted, tab } from "./dom.js";
+import { badge, card, empty, field, footer, grid, h, link, muted, tab } from "./dom.js";
 import { count, duration, time } from "./format.js";
-import { instantCard, versionOf } from "./instant.js";
+import { alterationOf, instantCard, versionOf } from "./instant.js";
 import { tableHref } from "./url.js";
 
 const PAGE_SIZES = [25, 100, 500];
@@ -62,12 +62,17 @@ function bars({ instants, closed_us: now }, selected, hrefOf) {
     return h(`div.bar.${toneOf(instant)}${open}`, { style }, h("span", duration(to - from)));
   }
   const name = (it) => it.label ?? (it.automatic ? "(automatic)" : "(no label)");
+  const label = (it) => [
+    it.undone && [badge("plain", "undone"), " "],
+    h("a", { href: hrefOf(it), title: it.label }, name(it)),
+    alterationOf(it) && h("div.muted", { title: alterationOf(it) }, alterationOf(it)),
+  ];
   const completion = (it) =>
     it.completed_us ? time(it.completed_us) : muted(it.transaction_state ?? it.state);
   const columns = [
     ["Version", versionOf, "number"],
     ["Action", (it) => h(`span.key.${toneOf(it)}`, it.action)],
-    ["Label", (it) => h("a", { href: hrefOf(it), title: it.label }, name(it)), "clip"],
+    ["Label", label, "clip"],
     ["Rows", (it) => it.rows > 0 && count(it.rows), "number"],
     ["Completed", completion],
     ["Request to completion (idle time shortened)", bar, "track"],

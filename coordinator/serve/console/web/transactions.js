@@ -38,6 +38,7 @@ export function abortButton(view, txn, onAborted) {
           notice("warn", "A job that has checkpointed this transaction will not resend its rows."),
       ],
       verb: "Abort transaction",
+      done: `Aborted transaction ${txn.txn}.`,
       action: () => view.api.finish(txn, "abort").then(onAborted),
     });
   return h("button", { onclick, "aria-label": `Abort ${txn.label}` }, "Abort…");

@@ -54,7 +54,7 @@ export class View {
       } catch (error) {
         if (this.signal.aborted) return;
         if (error.code === undefined) console.error(error);
-        live &&= error.code !== 401; // each attempt would count as a failed login
+        live &&= !error.denied; // waiting does not help, and each attempt may count as a failed login
         const retry =
           error.code !== 400 && h("button", { onclick: () => location.reload() }, "Reload");
         problem.replaceChildren(notice("bad", error.message, live ? h("i", "Retrying…") : retry));
