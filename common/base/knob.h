@@ -44,9 +44,13 @@
     X(REVERT_CHUNK_BYTES, 64, 1024)        /* a revert takes another chunk */               \
     X(SQL_BATCH_ROWS, 1, 8)                /* a statement takes another batch */            \
     X(RESULT_CHUNK_BYTES, 16, 1024)        /* a result takes another response */            \
+    X(SQL_SHORT_LIST_MAX, 2, 4)            /* a hash set evaluates constants */             \
+    X(LIST_CHUNK_VALUES, 1, 4)             /* a list is converted in pieces */              \
     /* Reads */                                                                             \
     X(RANGES_BYTES_MAX, 1, 64)          /* the ranges of a condition become one */          \
     X(PRODUCT_RANGES_MAX, 1, 4)         /* ranges ignore further columns */                 \
+    X(MEMBER_RANGES_MAX, 1, 4)          /* a range spans several constants */               \
+    X(SENT_NODES_MAX, 1, 16)            /* the reader applies a condition itself */         \
     X(POINT_CACHE_POINT_BYTES, 1, 1024) /* a read point is not reused */                    \
     X(SMALL_READ_ROWS, 1, 16)           /* a read moves to other threads */                 \
     X(LOOKAHEAD_ROWS, 1, 8)             /* a feed looks ahead again */                      \

@@ -13,9 +13,15 @@ struct read_filter {
     struct tg_errmsg *msg;
     struct expr_program *program;
     struct expr *condition;
-    bool reads_values; /* columns outside the key */
-    const struct vector *columns, *result;
-    struct expr *inputs[]; /* parallel to terms->ids */
+    bool reads_values;            /* columns outside the key */
+    const struct vector *columns; /* the batch */
+    uint32_t rows;
+    /* The condition's value for rows [begin, end). A long condition is evaluated for a few at a time. */
+    const struct vector *result;
+    uint32_t begin, end;
+    uint32_t copy_count;
+    struct vector *copies; /* of those rows, parallel to terms->ids */
+    struct expr *inputs[]; /* likewise */
 };
 
 static struct expr *resolve(void *ctx, const char *name)
@@ -64,27 +70,55 @@ int read_filter_open(const struct read_request *request, const struct schema *sc
         expr_program_refuse_losses(f->program, true);
     expr_program_watch(f->program, stop);
     f->condition = expr_bind_predicate(f->program, request->where.root, resolve, f);
+    f->copy_count = terms->column_count;
+    f->copies = tg_must_calloc(f->copy_count + 1, sizeof *f->copies);
+    for (uint32_t i = 0; i < f->copy_count; i++)
+        if (f->inputs[i] != NULL)
+            vector_init(&f->copies[i], expr_type(f->inputs[i]));
     return check(f);
 }
 
 void read_filter_close(struct read_filter *filter)
 {
-    if (filter != NULL)
-        expr_program_close(filter->program);
+    if (filter == NULL)
+        return;
+    expr_program_close(filter->program);
+    for (uint32_t i = 0; i < filter->copy_count; i++)
+        if (filter->inputs[i] != NULL)
+            vector_close(&filter->copies[i]);
+    free(filter->copies);
     free(filter);
+}
+
+static int evaluate_from(struct read_filter *f, uint32_t begin)
+{
+    const uint32_t count = expr_batch_rows(f->program, f->rows - begin);
+
+    f->begin = f->end = begin;
+    expr_begin(f->program, count);
+    for (uint32_t i = 0; i < f->copy_count; i++) {
+        struct vector *copy = &f->copies[i];
+
+        if (f->inputs[i] == NULL)
+            continue;
+        vector_clear(copy);
+        if (begin > 0 && vector_append_range(copy, &f->columns[i], begin, count) != 0)
+            return TG_NOMEM;
+        expr_feed(f->inputs[i], begin > 0 ? copy : &f->columns[i]);
+    }
+    f->result = expr_eval(f->program, f->condition);
+    if (f->result != NULL)
+        f->end = begin + count;
+    return check(f);
 }
 
 int read_filter_run(struct read_filter *filter, const struct vector *columns, uint32_t rows)
 {
     if (filter == NULL)
         return 0;
-    expr_begin(filter->program, rows);
-    for (uint32_t i = 0; i < filter->terms->column_count; i++)
-        if (filter->inputs[i] != NULL)
-            expr_feed(filter->inputs[i], &columns[i]);
     filter->columns = columns;
-    filter->result = expr_eval(filter->program, filter->condition);
-    return check(filter);
+    filter->rows = rows;
+    return evaluate_from(filter, 0);
 }
 
 /* Whether the condition reads a column that this change, a partial update, left as it was. */
@@ -104,10 +138,15 @@ static bool reads_omitted(const struct read_filter *f, uint32_t row)
     return false;
 }
 
-int read_filter_selects(const struct read_filter *filter, uint32_t row)
+int read_filter_selects(struct read_filter *filter, uint32_t row)
 {
     const int sign = filter->terms->delete_sign;
-    const uint8_t state = expr_state_at(filter->result, row);
+    const int err = row < filter->begin || row >= filter->end ? evaluate_from(filter, row) : 0;
+
+    if (err != 0)
+        return err;
+    const uint32_t at = row - filter->begin;
+    const uint8_t state = expr_state_at(filter->result, at);
 
     /* A delete has only a key, and the row that it removes may have matched. */
     if (filter->reads_values && sign >= 0 && filter->columns[sign].fixed[row] != 0)
@@ -116,7 +155,7 @@ int read_filter_selects(const struct read_filter *filter, uint32_t row)
         return 1;
     if (state & EXPR_FAULTS)
         return tg_fail(filter->msg, TG_INVALID, "parameter where: %s", expr_fault_text(state));
-    if (!expr_check_loss(filter->condition, row))
+    if (!expr_check_loss(filter->condition, at))
         return expr_program_error(filter->program, filter->msg);
-    return filter->result->fixed[row] != 0;
+    return filter->result->fixed[at] != 0;
 }

@@ -17,7 +17,8 @@ int read_filter_open(const struct read_request *request, const struct schema *sc
 void read_filter_close(struct read_filter *filter);
 /* Evaluates a batch whose columns are those of terms->ids. Accepts NULL. */
 int read_filter_run(struct read_filter *filter, const struct vector *columns, uint32_t rows);
-/* Returns 1 if a row of that batch is selected, 0 if not, or TG_INVALID if it has a fault or a refused loss. */
-int read_filter_selects(const struct read_filter *filter, uint32_t row);
+/* Returns 1 if a row of that batch is selected, 0 if not, or TG_INVALID if it has a fault or a refused loss.
+ * It may evaluate a further part of the batch, and then fail as read_filter_run. Ask in ascending order. */
+int read_filter_selects(struct read_filter *filter, uint32_t row);
 
 #endif

@@ -3,6 +3,7 @@
 #include "participant/read/where_prune.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/knob.h"
@@ -11,7 +12,10 @@
 #include "sql/expr/schema_program.h"
 #include "sql/expr/sql_print.h"
 
-enum { RANGES_BYTES_MAX = 16 * 1024 };
+enum { RANGES_BYTES_MAX = 16 * 1024, KEY_BOUND_BYTES_MAX = 1024 };
+/* Each tablet parses and binds its condition, and each request to a peer repeats the text. So a larger one
+ * stays on the node that runs the read. */
+enum { SENT_NODES_MAX = 8000 };
 
 /* Returns false if the encoded values of the distribution columns cannot be decoded. */
 static bool hash_values(const struct msg_read_point_reply *point, struct slice encoded,
@@ -113,6 +117,26 @@ static int fail_unlisted(struct tg_errmsg *msg)
         "could not read the table: its partitions were listed for another condition; retry");
 }
 
+/* Replicas that lack the condition cannot skip blocks by it, but can keep between its first and last key. */
+static int narrow_keys(struct schema_program *p, const struct expr *condition,
+                       struct read_terms *terms)
+{
+    struct value_ranges keys;
+    int err = schema_program_ranges(p, condition, NULL, MIN(p->schema->key_count, 1), &keys);
+
+    if (err == 0 && !keys.is_all && keys.count > 0) {
+        const struct buf *from = &keys.bounds[0], *to = &keys.bounds[keys.count - 1];
+
+        if (from->len <= KEY_BOUND_BYTES_MAX && to->len <= KEY_BOUND_BYTES_MAX) {
+            buf_append(&terms->from, from->data, from->len);
+            buf_append(&terms->to, to->data, to->len);
+        }
+        err = terms->from.err != 0 ? terms->from.err : terms->to.err;
+    }
+    value_ranges_close(&keys);
+    return err;
+}
+
 static int prune(struct schema_program *p, const struct sql_node *where,
                  const struct read_request *request, const struct msg_read_point_reply *point,
                  struct read_terms *terms, struct tg_errmsg *msg)
@@ -132,6 +156,9 @@ static int prune(struct schema_program *p, const struct sql_node *where,
                                     &bucket_values);
     if (err == 0 && !request->include_deleted) /* deletes may be returned without matching */
         err = keep_tablets(point, &partition_values, &bucket_values, terms);
+    if (err == 0 && terms->needs_filter && !request->include_deleted && terms->from.len == 0 &&
+        terms->to.len == 0)
+        err = narrow_keys(p, condition, terms);
     value_ranges_close(&partition_values);
     value_ranges_close(&bucket_values);
     return err;
@@ -201,43 +228,114 @@ static struct sql_node *both(struct sql_builder *builder, struct sql_node *a, st
     return a == NULL ? b : b == NULL ? a : sql_node_call(builder, "and", a, b);
 }
 
-/* Returns the operands of AND that cannot lose a value: `node` itself if that is all of them, or NULL if none. */
-static struct sql_node *plain_part(struct sql_builder *b, const struct schema *schema,
-                                   const struct expr_env *env, struct sql_node *node)
+/* What a replica has to parse. The bytes are an upper bound, and the depth is that of a parser which nests the
+ * operands of a chain. */
+struct extent {
+    uint64_t nodes, bytes, depth;
+};
+
+static struct extent extent_of(const struct sql_node *node)
+{
+    struct extent extent = {.nodes = 1, .bytes = 2 * (uint64_t)node->len + 48};
+
+    for (uint32_t i = 0; i < node->count; i++) {
+        const struct extent arg = extent_of(node->args[i]);
+
+        extent.nodes += arg.nodes;
+        extent.bytes += arg.bytes;
+        extent.depth = MAX(extent.depth, arg.depth);
+    }
+    extent.depth += sql_node_is_chain(node) ? node->count - 1 : node->count > 0;
+    return extent;
+}
+
+/* Collects the operands of AND that replicas get. */
+struct parts {
+    const struct schema *schema;
+    struct expr_env env;
+    bool nests_chains; /* a replica may, and then refuses long ones */
+    struct sql_builder *builder;
+    struct sql_node *all; /* an AND of them, which may have fewer than two arguments */
+    struct extent extent;
+    bool omits_some;
+};
+
+/* Leaves room for the condition of a row TTL. */
+static bool fits(const struct parts *parts, struct extent extent)
+{
+    return extent.nodes <= KNOB(SENT_NODES_MAX) && extent.bytes < READ_CONDITION_BYTES_MAX - 1024 &&
+           (!parts->nests_chains || extent.depth < SQL_DEPTH_MAX - 2);
+}
+
+static bool is_plain(const struct parts *parts, const struct sql_node *node)
 {
     struct schema_program p;
 
-    if (node->kind == SQL_NODE_CALL && node->count == 2 && strcmp(node->text, "and") == 0) {
-        struct sql_node *left = plain_part(b, schema, env, node->args[0]);
-        struct sql_node *right = plain_part(b, schema, env, node->args[1]);
-
-        return left == node->args[0] && right == node->args[1] ? node : both(b, left, right);
-    }
-    schema_program_open(&p, schema, env);
+    schema_program_open(&p, parts->schema, &parts->env);
     const bool is_plain =
         expr_is_plain_condition(expr_bind_predicate(p.program, node, schema_program_resolve, &p));
     schema_program_close(&p);
-    return is_plain && !sql_node_has_try_cast(node) ? node : NULL;
+    return is_plain && !sql_node_has_try_cast(node);
 }
 
-/* Without FEATURE_SAFE_DEFAULTS, a replica may be of a release that knows neither TRY_CAST nor how to refuse
- * losses. If the condition needs either, replicas then get only its plain part. Partitions and buckets are always
- * pruned by all of it: the columns that exclude a row there do so whatever its other values are. */
+/* Adds those that cannot lose a value, as far as they fit. */
+static void add_plain_parts(struct parts *parts, struct sql_node *node)
+{
+    if (sql_node_is_chain(node) && sql_node_is_call(node, "and")) {
+        for (uint32_t i = 0; i < node->count; i++)
+            add_plain_parts(parts, node->args[i]);
+        return;
+    }
+    const struct extent own = extent_of(node);
+    const struct extent sum = {parts->extent.nodes + own.nodes, parts->extent.bytes + own.bytes,
+                               MAX(parts->extent.depth, own.depth) + 1};
+
+    if (fits(parts, sum) && is_plain(parts, node)) {
+        sql_node_add(parts->builder, parts->all, node);
+        parts->extent = sum;
+    } else {
+        parts->omits_some = true;
+    }
+}
+
+/* Returns the request's condition itself, or else a part that it implies, which may be NULL.
+ *
+ * Without FEATURE_SAFE_DEFAULTS, a replica may be of a release that knows neither TRY_CAST nor how to refuse
+ * losses. If the condition needs either, replicas get only its plain part, as they do of a long one. */
+static struct sql_node *part_for_replicas(struct sql_builder *b, const struct read_request *request,
+                                          const struct msg_read_point_reply *point,
+                                          const struct read_terms *terms)
+{
+    struct sql_node *where = (struct sql_node *)request->where.root; /* not modified */
+    const bool is_current = level_has(point->feature_level, FEATURE_SAFE_DEFAULTS);
+    struct parts parts = {.schema = &point->schema,
+                          .env = {.zone = &terms->zone, .now_us = request->now_us},
+                          .nests_chains = !is_current,
+                          .builder = b};
+    const bool is_short = fits(&parts, extent_of(where));
+
+    if (is_short && (is_current || (!terms->refuses_losses && !sql_node_has_try_cast(where))))
+        return where;
+    parts.all = sql_node_call(b, "and", NULL, NULL);
+    add_plain_parts(&parts, where);
+    if (b->lexer.err != 0 || (is_short && !parts.omits_some))
+        return where;
+    return parts.all->count > 1 ? parts.all : parts.all->count == 1 ? parts.all->args[0] : NULL;
+}
+
+/* Partitions and buckets are always pruned by the whole condition: the columns that exclude a row there do so
+ * whatever its other values are. */
 int where_prune(const struct read_request *request, const struct msg_read_point_reply *point,
                 struct read_terms *terms, struct tg_errmsg *msg)
 {
     struct sql_tree tree = {0};
     struct sql_builder b = {.tree = &tree, .lexer.msg = msg};
     struct sql_node *where = (struct sql_node *)request->where.root; /* not modified */
-    struct sql_node *sent = where;
-    const struct expr_env env = {.zone = &terms->zone, .now_us = request->now_us};
     struct sql_node *live =
         request->for_backup || request->include_expired ? NULL : where_unexpired(&b, point);
 
     terms->condition.refuses_losses = level_has(point->feature_level, FEATURE_SAFE_DEFAULTS);
-    if (!terms->condition.refuses_losses && where != NULL &&
-        (terms->refuses_losses || sql_node_has_try_cast(where)))
-        sent = plain_part(&b, &point->schema, &env, where);
+    struct sql_node *sent = where != NULL ? part_for_replicas(&b, request, point, terms) : NULL;
     terms->needs_filter = sent != where;
     /* Whether a delete is returned depends on the columns of the whole condition. */
     if (terms->needs_filter && request->include_deleted)

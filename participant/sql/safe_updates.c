@@ -23,10 +23,13 @@ static bool restricts_key(const struct sql_node *node, const struct schema *sche
         return false;
     const struct sql_node *first = node->args[0], *last = node->args[node->count - 1];
 
-    if (strcmp(node->text, "and") == 0)
-        return restricts_key(first, schema) || restricts_key(last, schema);
-    if (strcmp(node->text, "or") == 0)
-        return restricts_key(first, schema) && restricts_key(last, schema);
+    if (sql_node_is_chain(node)) {
+        uint32_t restricting = 0;
+
+        for (uint32_t i = 0; i < node->count; i++)
+            restricting += restricts_key(node->args[i], schema);
+        return sql_node_is_call(node, "and") ? restricting > 0 : restricting == node->count;
+    }
     for (size_t i = 0; i < sizeof COMPARISONS / sizeof COMPARISONS[0]; i++)
         if (strcmp(node->text, COMPARISONS[i]) == 0)
             return (is_key(first, schema) && (first == last || last->kind != SQL_NODE_COLUMN)) ||

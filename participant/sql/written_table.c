@@ -288,6 +288,7 @@ static struct sql_node *key_condition(struct sql_builder *b, const struct schema
 {
     const bool is_and = is_call(where, "and");
     struct sql_node *all = NULL;
+    uint32_t parts = 0;
 
     if (depends_only_on(schema, schema->key_count, where))
         return without_qualifiers(b, where);
@@ -296,8 +297,11 @@ static struct sql_node *key_condition(struct sql_builder *b, const struct schema
 
         if (part == NULL && !is_and)
             return NULL;
-        if (part != NULL)
-            all = all != NULL ? sql_node_call(b, where->text, all, part) : part;
+        if (part != NULL && parts++ == 0)
+            all = part;
+        else if (part != NULL)
+            all =
+                parts == 2 ? sql_node_call(b, where->text, all, part) : sql_node_add(b, all, part);
     }
     return b->lexer.err == 0 ? all : NULL;
 }

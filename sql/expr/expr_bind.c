@@ -8,11 +8,14 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/base/knob.h"
 #include "common/catalog/declared_type.h"
 #include "common/types/type_binary.h"
 #include "common/types/type_widen.h"
 #include "sql/expr/decimal.h"
+#include "sql/expr/expr_list.h"
 #include "sql/expr/expr_node.h"
+#include "sql/expr/expr_set.h"
 #include "sql/expr/json_key.h"
 
 enum { DOUBLE_DIGITS = 15 /* that survive a conversion to DOUBLE */ };
@@ -276,10 +279,20 @@ static const struct expr_function *find_function(const char *name, uint32_t coun
 
     for (size_t i = 0; i < sizeof TABLES / sizeof TABLES[0]; i++)
         for (const struct expr_function *f = TABLES[i]; f->names != NULL; f++)
-            if (ascii_list_has(f->names, ' ', slice_str(name)) &&
-                (found == NULL || takes(f, count)))
-                found = f;
+            if (ascii_list_has(f->names, ' ', slice_str(name)) && takes(found = f, count))
+                return f;
     return found;
+}
+
+/* The same, but quick for a list that repeats one call. */
+static const struct expr_function *find_next_function(struct expr_program *p, const char *name,
+                                                      uint32_t count)
+{
+    const struct expr_function *last = p->last_function;
+
+    if (last == NULL || !ascii_list_has(last->names, ' ', slice_str(name)) || !takes(last, count))
+        p->last_function = find_function(name, count);
+    return p->last_function;
 }
 
 bool expr_function_is_random(const char *name, uint32_t argument_count)
@@ -591,12 +604,43 @@ static struct expr *in_now_zone(struct expr_program *p, struct expr *clock)
     return expr_mark_computed(expr_literal(p, clock->type, &(struct expr_value){.i = time}), true);
 }
 
+/* Calls a function with bound arguments, which it overwrites. Accepts a program with an error. */
+static struct expr *call_bound(struct expr_program *p, const struct expr_function *f,
+                               const char *name, struct expr **args, uint32_t count)
+{
+    const uint8_t zones = expr_call_zones(p, f, name, args, count);
+    const struct schema_column *uuid = make_uuids(p, f, args, count);
+    struct expr *e = p->err == 0 ? apply_with_times(p, f, name, args, count) : NULL;
+
+    if (e != NULL && e->type.kind != TYPE_BOOLEAN)
+        expr_add_zones(expr_declare(e, uuid), zones);
+    return e;
+}
+
+/* The terms of an index keep their constants, by which they are checked and compared with conditions. */
+static bool is_long_list(const struct expr_program *p, const struct sql_node *node)
+{
+    return node->count > MAX(KNOB(SQL_SHORT_LIST_MAX), 2) && !p->refuses_text_folding &&
+           (sql_node_is_call(node, "in") || sql_node_is_chain(node));
+}
+
+static struct expr *bind_long_list(struct expr_program *p, const struct expr_function *f,
+                                   const struct sql_node *node, expr_resolver *resolve, void *ctx)
+{
+    const struct expr_binder binder = {
+        p, resolve, ctx, expr_bind, call_bound, number_literal, find_function("=", 2)};
+
+    return sql_node_is_chain(node) ? expr_bind_chain(&binder, f, node)
+                                   : expr_bind_list(&binder, node);
+}
+
 static struct expr *bind_call(struct expr_program *p, const struct sql_node *node,
                               expr_resolver *resolve, void *ctx)
 {
     const uint32_t count = node->count;
     const bool has_set = count == 2 && node->args[1]->set != NULL;
-    const struct expr_function *f = has_set ? &EXPR_IN_SET : find_function(node->text, count);
+    const struct expr_function *f =
+        has_set ? &EXPR_IN_SET : find_next_function(p, node->text, count);
 
     if (f == NULL &&
         (strcasestr(node->text, "bitmap") != NULL || strncasecmp(node->text, "hll_", 4) == 0))
@@ -615,6 +659,8 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
                          "function '%s' is only available in loads and in the values of "
                          "statements; to filter a table by it, select it in a subquery",
                          node->text);
+    if (is_long_list(p, node))
+        return bind_long_list(p, f, node, resolve, ctx);
     /* An alias or the operand of CASE is bound once per use, but must have one value per row. Only a
      * statement's tree is known to outlive the program. */
     for (struct expr *e = p->newest; f->is_random && p->substitute != NULL && e != NULL;
@@ -627,12 +673,8 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
     for (uint32_t i = 0; i < count; i++)
         args[i] =
             expr_bind_in_zone(p, node->args[i], resolve, ctx, f->uses_time ? NULL : p->now_zone);
-    const uint8_t zones = expr_call_zones(p, f, node->text, args, count);
-    const struct schema_column *uuid = make_uuids(p, f, args, count);
-    struct expr *e = p->err == 0 ? apply_with_times(p, f, node->text, args, count) : NULL;
+    struct expr *e = call_bound(p, f, node->text, args, count);
     free(args);
-    if (e != NULL && e->type.kind != TYPE_BOOLEAN)
-        expr_add_zones(expr_declare(e, uuid), zones);
     if (e != NULL && f->is_random)
         e->random_call = node;
     return e != NULL && f->is_clock && p->now_zone != NULL ? in_now_zone(p, e) : e;

@@ -25,20 +25,37 @@ struct expr_program *expr_program_open(const struct expr_env *env)
     return p;
 }
 
-void expr_program_close(struct expr_program *p)
+struct expr_mark expr_mark_nodes(const struct expr_program *p)
 {
-    if (p == NULL)
-        return;
-    while (p->newest != NULL) {
+    return (struct expr_mark){p->newest, p->nodes, p->folded_bytes};
+}
+
+void expr_discard_nodes(struct expr_program *p, struct expr_mark mark)
+{
+    while (p->newest != mark.newest) {
         struct expr *e = p->newest;
         p->newest = e->older;
+        if (e->listed_in != NULL)
+            *e->listed_in = e->next_call;
         if (e->data != NULL && e->function->release != NULL)
             e->function->release(e->data);
+        if (e->set_rows == 0)
+            p->memory -= vector_memory(&e->result);
+        p->memory -= vector_memory(&e->marks);
         vector_close(&e->result);
         vector_close(&e->marks);
         memory_free(e->values);
         memory_free(e);
     }
+    p->nodes = mark.nodes;
+    p->folded_bytes = mark.folded_bytes;
+}
+
+void expr_program_close(struct expr_program *p)
+{
+    if (p == NULL)
+        return;
+    expr_discard_nodes(p, (struct expr_mark){0});
     vector_close(&p->repeated);
     buf_close(&p->text);
     BN_CTX_free(p->wide_numbers);
@@ -53,7 +70,8 @@ size_t expr_program_memory(const struct expr_program *p)
 uint32_t expr_batch_rows(const struct expr_program *p, uint32_t max)
 {
     enum { BATCH_BYTES = 4 * 1024 * 1024, FIRST_ROWS = 64 };
-    size_t row_bytes = 1;
+    /* A long chain has a small result for every few terms. Its batches may take several times as much. */
+    size_t row_bytes = 1 + p->chained_terms / 8;
 
     for (const struct expr *e = p->newest; e != NULL; e = e->older) {
         if (e->function == NULL || e->is_constant || e->result.width > 0)
@@ -100,6 +118,11 @@ struct expr *expr_fail(struct expr_program *p, int cause, const char *format, ..
     p->err = tg_vfail(&p->msg, cause, format, args);
     va_end(args);
     return NULL;
+}
+
+struct expr *expr_fail_terms(struct expr_program *p)
+{
+    return expr_fail(p, TG_INVALID, "the expressions have more than %d terms", SQL_NODES_MAX);
 }
 
 uint8_t expr_no_memory(struct expr_program *p)
@@ -306,7 +329,7 @@ static void set_type(struct expr *e, struct column_type type)
 static struct expr *new_node(struct expr_program *p, struct column_type type, uint32_t count)
 {
     if (p->err != 0 || p->nodes == SQL_NODES_MAX)
-        return expr_fail(p, TG_INVALID, "the expressions have more than %d terms", SQL_NODES_MAX);
+        return expr_fail_terms(p);
     struct expr *e = memory_calloc(sizeof *e + count * sizeof(struct expr *));
     if (e == NULL || (e->values = memory_calloc((count + 1) * sizeof *e->values)) == NULL) {
         memory_free(e);
@@ -317,6 +340,7 @@ static struct expr *new_node(struct expr_program *p, struct column_type type, ui
     e->count = count;
     e->column = &e->result;
     e->older = p->newest;
+    e->serial = p->serials++;
     vector_init(&e->marks, EXPR_TYPE(BOOLEAN));
     set_type(e, type);
     p->nodes++;
@@ -413,6 +437,17 @@ static void find_wide(struct expr *e)
                   !e->function->divides_again;
 }
 
+/* The list that has any call with these arguments. A constant is usually the newest, so lists stay short. */
+static struct expr **calls_with(struct expr_program *p, struct expr *const *args, uint32_t count)
+{
+    struct expr *newest = NULL;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (newest == NULL || args[i]->serial > newest->serial)
+            newest = args[i];
+    return newest != NULL ? &newest->calls : &p->calls;
+}
+
 struct expr *expr_call(struct expr_program *p, const struct expr_function *function,
                        struct column_type type, struct expr *const *args, uint32_t count)
 {
@@ -420,16 +455,20 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
 
     if (p->err != 0)
         return NULL;
-    /* An equal call is newer than its arguments. Looking further would make long lists quadratic. */
-    const struct expr *last = count > 0 ? args[count - 1] : NULL;
-    for (e = p->newest; e != last && !function->is_random; e = e->older)
+    const bool is_pure = !function->is_random && !function->has_members;
+    struct expr **calls = calls_with(p, args, count);
+
+    for (e = *calls; e != NULL && is_pure; e = e->next_call)
         if (e->function == function && e->count == count && type_equal(e->type, type) &&
             memcmp(e->args, args, count * sizeof(struct expr *)) == 0)
             return e;
     if ((e = new_node(p, type, count)) == NULL)
         return NULL;
+    e->listed_in = calls;
+    e->next_call = *calls;
+    *calls = e;
     e->function = function;
-    e->is_constant = !function->is_random;
+    e->is_constant = is_pure;
     for (uint32_t i = 0; i < count; i++) {
         e->args[i] = args[i];
         e->is_constant &= args[i]->is_constant;

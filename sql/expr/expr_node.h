@@ -99,7 +99,9 @@ struct expr_function {
     enum expr_wide wide;
     bool divides_again; /* expr_store_wide does not use the rounded quotients below it */
     bool is_random;
-    bool takes_set;      /* as its second argument; its own result is no set */
+    bool takes_set; /* as its second argument; its own result is no set */
+    bool
+        has_members; /* it gets a set of constants (expr_set.h), so calls are not folded or shared */
     const char *expects; /* what its argument must be, such as "a number", for expr_loss_print */
     bool decodes;   /* its text result may be binary instead, if that is what it is converted to */
     bool uses_time; /* the clock, the program's zone or the tz database */
@@ -116,8 +118,12 @@ struct expr_function {
 
 extern const struct expr_function EXPR_LOGIC[], EXPR_NUMERIC[], EXPR_STRING[], EXPR_PATTERN[],
     EXPR_TIME[], EXPR_JSON[], EXPR_NESTED[];
-extern const struct expr_function EXPR_IN_SET; /* see expr_set.c */
-extern const struct expr_function EXPR_TRY;    /* see expr_try */
+/* IN whose list is the other arguments and the members of a set; see expr_list.c. */
+extern const struct expr_function EXPR_IN_LIST;
+extern const struct expr_function EXPR_TRY; /* see expr_try */
+
+/* Of the operands of a program's long chains of AND and OR, unless they have become members of sets. */
+enum { EXPR_CHAINED_TERMS_MAX = 256 * 1024 };
 
 struct expr {
     struct expr_program *program;
@@ -159,6 +165,10 @@ struct expr {
     void *data;
     const struct sql_node *random_call; /* that it was bound from; only compared */
     struct expr *older;
+    uint64_t serial; /* higher for a newer node */
+    /* The calls whose newest argument this node is, linked through `next_call`, newest first. */
+    struct expr *calls, *next_call;
+    struct expr **listed_in;   /* the start of the list that has this call, or NULL */
     struct expr_value *values; /* the arguments of the current row */
     uint32_t count;
     struct expr *args[];
@@ -174,7 +184,11 @@ struct expr_program {
     struct expr *newest;       /* owns all nodes, through `older` */
     bool tracks_losses, refuses_losses, is_strict, allows_empty, refuses_ambiguous_comparisons;
     uint64_t searches;
-    uint32_t nodes;
+    uint32_t nodes; /* without those of the operands of long chains */
+    uint32_t chained_terms;
+    uint64_t serials;
+    struct expr *calls;                        /* those without arguments; see struct expr */
+    const struct expr_function *last_function; /* that a name has stood for; may be NULL */
     uint64_t batch;
     uint32_t rows;
     size_t memory;
@@ -195,6 +209,8 @@ bool expr_may_have_clock(struct slice text);
 /* Sets the program's error, unless it has one. Returns NULL. */
 struct expr *expr_fail(struct expr_program *p, int cause, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Fails the program, because it exceeds SQL_NODES_MAX. Returns NULL. */
+struct expr *expr_fail_terms(struct expr_program *p);
 /* Fails the program and returns true if it was told to stop. */
 bool expr_is_stopped(struct expr_program *p);
 /* Fails the program. Returns EXPR_NULL, for use in a row function. */
@@ -205,6 +221,18 @@ struct expr *expr_literal(struct expr_program *p, struct column_type type,
 /* A call whose arguments already have the right types. */
 struct expr *expr_call(struct expr_program *p, const struct expr_function *function,
                        struct column_type type, struct expr *const *args, uint32_t count);
+
+/* A moment during binding. */
+struct expr_mark {
+    const struct expr *newest;
+    uint32_t nodes;
+    size_t folded_bytes;
+};
+
+struct expr_mark expr_mark_nodes(const struct expr_program *p);
+/* Frees the nodes that were made since the mark, to which nothing may refer. They count toward no limit. */
+void expr_discard_nodes(struct expr_program *p, struct expr_mark mark);
+
 /* Makes space in e->result for `bytes` more. False after an error. */
 bool expr_reserve_text(struct expr *e, size_t bytes);
 
@@ -248,8 +276,6 @@ struct expr *expr_uuid_operand(struct expr_program *p, struct expr *e);
 /* Checks the zones of a call, and returns those of its result. */
 uint8_t expr_call_zones(struct expr_program *p, const struct expr_function *f, const char *name,
                         struct expr *const *args, uint32_t count);
-/* Stands for the values of sql_node.set, which are borrowed. */
-struct expr *expr_set(struct expr_program *p, const struct vector *values);
 /* Fails the program, naming the value, if the row has an EXPR_LOSS_VALUE. `advice` ends the message. */
 void expr_fail_on_loss(struct expr *e, uint32_t row, const char *advice);
 /* Fails a program that refuses losses if the condition needs a constant that has lost its value. */
@@ -281,14 +307,15 @@ static inline size_t expr_next_char(struct slice text, size_t at)
 
 enum { EXPR_STOP_CHECK_ROWS = 64 }; /* a function may read a megabyte for each */
 
-static EXPR_INLINE void expr_load(const struct expr *e, uint32_t row, struct expr_value *v)
+static EXPR_INLINE void expr_load_from(const struct vector *column, enum expr_layout layout,
+                                       uint32_t row, struct expr_value *v)
 {
-    const void *fixed = e->column->fixed;
+    const void *fixed = column->fixed;
 
-    v->state = expr_state_at(e->column, row);
-    switch (e->layout) {
+    v->state = expr_state_at(column, row);
+    switch (layout) {
     case LAYOUT_BYTES:
-        v->s = vector_bytes(e->column, row);
+        v->s = vector_bytes(column, row);
         break;
     case LAYOUT_I8:
         v->i = ((const int8_t *)fixed)[row];
@@ -315,6 +342,11 @@ static EXPR_INLINE void expr_load(const struct expr *e, uint32_t row, struct exp
         v->i = type_pack_datetime(((const uint32_t *)fixed)[row], 0);
         break;
     }
+}
+
+static EXPR_INLINE void expr_load(const struct expr *e, uint32_t row, struct expr_value *v)
+{
+    expr_load_from(e->column, e->layout, row, v);
 }
 
 static inline struct expr_value expr_at(const struct expr *e, uint32_t row)

@@ -4,15 +4,18 @@
 #include "sql/expr/expr_ranges.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/knob.h"
+#include "common/base/memory_account.h"
 #include "common/base/search.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_widen.h"
 #include "sql/expr/decimal.h"
 #include "sql/expr/expr_node.h"
+#include "sql/expr/expr_set.h"
 
-enum { PRODUCT_RANGES_MAX = 4096, PRODUCT_BYTES_MAX = 1024 * 1024 };
+enum { PRODUCT_RANGES_MAX = 4096, PRODUCT_BYTES_MAX = 1024 * 1024, MEMBER_RANGES_MAX = 8192 };
 enum { BELOW = 1, AT = 2, ABOVE = 4, ANYWHERE = 7 };
 
 #define NOTHING    slice_of("", 0)
@@ -120,7 +123,8 @@ static bool is_same(const struct expr *a, const struct expr *b)
         return vector_compare(a->column, 0, b->column, 0) == 0 &&
                (a->family != CLASS_REAL ||
                 memcmp(a->column->fixed, b->column->fixed, a->column->width) == 0);
-    bool same = a->function != NULL && a->function == b->function && a->count == b->count;
+    bool same = a->function != NULL && a->function == b->function && a->count == b->count &&
+                !a->function->has_members;
     for (uint32_t i = 0; same && i < a->count; i++)
         same = is_same(a->args[i], b->args[i]);
     return same;
@@ -191,10 +195,90 @@ static struct value_ranges compared(const struct expr *term, const struct expr *
 static struct value_ranges listed(const struct expr *term, struct expr *const *list, uint32_t count,
                                   bool truth)
 {
+    if (count == 0)
+        return truth ? (struct value_ranges){0} : all_values();
     if (count == 1)
         return compared(term, list[0], truth ? AT : BELOW | ABOVE);
     return combine(listed(term, list, count / 2, truth),
                    listed(term, list + count / 2, count - count / 2, truth), !truth);
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
+}
+
+/* Encodes the members as values of the term, in `keys`. Returns the distinct ones in ascending order, which the
+ * caller frees with memory_free, or NULL if there is no memory. */
+static struct slice *sort_members(const struct expr *term, const struct vector *members,
+                                  struct buf *keys, uint32_t *count)
+{
+    struct slice *sorted = memory_alloc((members->rows + 1) * sizeof *sorted);
+    union type_value narrow;
+    const struct vector floats = {
+        .type = term->type, .width = sizeof(float), .fixed = narrow.bytes};
+    const bool narrows = term->layout == LAYOUT_F32;
+    const struct vector *column = narrows ? &floats : members;
+
+    for (uint32_t row = 0; sorted != NULL && row < members->rows; row++) {
+        const size_t start = keys->len;
+
+        if (narrows)
+            narrow.f32 = (float)((const double *)(const void *)members->fixed)[row];
+        row_key_encode(&column, 1, narrows ? 0 : row, keys);
+        sorted[row].len = keys->len - start;
+    }
+    if (sorted == NULL || keys->err != 0) {
+        memory_free(sorted);
+        return NULL;
+    }
+    for (size_t row = 0, at = 0; row < members->rows; at += sorted[row++].len)
+        sorted[row].data = keys->data + at;
+    qsort(sorted, members->rows, sizeof *sorted, compare_keys);
+    *count = 0;
+    for (uint32_t row = 0; row < members->rows; row++)
+        if (row == 0 || !slice_equal(sorted[row], sorted[*count - 1]))
+            sorted[(*count)++] = sorted[row];
+    return sorted;
+}
+
+/* The values of the term that can be among the members or, without `truth`, can differ from all of them. If
+ * there are many members, a range spans several neighbours. */
+static struct value_ranges among(const struct expr *term, const struct vector *members, bool truth)
+{
+    if (!truth && (term->layout == LAYOUT_F32 || members->rows > KNOB(MEMBER_RANGES_MAX)))
+        return all_values();
+    struct buf keys = BUF_INIT;
+    uint32_t count = 0;
+    struct slice *sorted = sort_members(term, members, &keys, &count);
+    struct value_ranges set = {.err = sorted != NULL ? 0 : TG_NOMEM};
+    const uint32_t step = (count + KNOB(MEMBER_RANGES_MAX) - 1) / KNOB(MEMBER_RANGES_MAX);
+
+    if (!truth)
+        add_bound(&set, NULL_VALUE, END);
+    for (uint32_t i = 0; sorted != NULL && i < count; i += step) {
+        add_bound(&set, sorted[i], NOTHING);
+        add_bound(&set, sorted[MIN(i + step, count) - 1], END);
+    }
+    if (!truth)
+        add_bound(&set, NOTHING, END);
+    memory_free(sorted);
+    buf_close(&keys);
+    return set;
+}
+
+/* For a node whose function has_members. */
+static struct value_ranges analyze_members(const struct expr *e, const struct expr *term,
+                                           bool truth)
+{
+    const uint32_t width = expr_members_width(e->data);
+
+    /* A row can differ from every member by its other values. */
+    for (uint32_t i = 0; i < width && (truth || width == 1); i++)
+        if (is_term(e->args[i], term))
+            return combine(among(term, expr_members_column(e->data, i), truth),
+                           listed(term, e->args + width, e->count - width, truth), !truth);
+    return all_values();
 }
 
 static bool calls(const struct expr *e, const char *name)
@@ -202,6 +286,20 @@ static bool calls(const struct expr *e, const char *name)
     const char *names = e->function != NULL ? e->function->names : NULL;
 
     return names != NULL && slice_equal_str(slice_of(names, strcspn(names, " ")), name);
+}
+
+static struct value_ranges analyze(const struct expr *e, const struct expr *term, bool truth);
+
+/* In halves, so that a long chain does not copy its ranges once for each operand. */
+static struct value_ranges analyze_chain(struct expr *const *operands, uint32_t count,
+                                         const struct expr *term, bool truth, bool intersect)
+{
+    if (count == 1)
+        return analyze(operands[0], term, truth);
+    const uint32_t half = count / 2;
+
+    return combine(analyze_chain(operands, half, term, truth, intersect),
+                   analyze_chain(operands + half, count - half, term, truth, intersect), intersect);
 }
 
 /* The values of the term for which the condition can be `truth`, as opposed to its opposite or NULL. */
@@ -217,8 +315,9 @@ static struct value_ranges analyze(const struct expr *e, const struct expr *term
     if (calls(e, "not"))
         return analyze(e->args[0], term, !truth);
     if (calls(e, "and") || calls(e, "or"))
-        return combine(analyze(e->args[0], term, truth), analyze(e->args[1], term, truth),
-                       calls(e, "and") == truth);
+        return analyze_chain(e->args, e->count, term, truth, calls(e, "and") == truth);
+    if (e->function != NULL && e->function->has_members)
+        return analyze_members(e, term, truth);
     if (calls(e, "isnull") && is_term(e->args[0], term))
         return around(NULL_VALUE, truth ? AT : ABOVE);
     if (calls(e, "in") && is_term(e->args[0], term))

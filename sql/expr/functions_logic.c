@@ -5,6 +5,7 @@
 #include "common/base/endian.h"
 #include "sql/expr/decimal.h"
 #include "sql/expr/expr_node.h"
+#include "sql/expr/expr_set.h"
 
 enum { LESS = EXPR_LESS, EQUAL = EXPR_EQUAL, GREATER = EXPR_GREATER };
 
@@ -167,38 +168,58 @@ static uint8_t in_list(struct expr *e, const struct expr_value *v, struct expr_v
     return state;
 }
 
-/* `variant` is the operand that decides the result alone: false for AND, true for OR. */
-static inline uint8_t connective(struct expr *e, const struct expr_value *v, struct expr_value *out)
+static void in_long_list(struct expr *e, uint32_t rows)
 {
-    const bool decisive = e->function->variant != 0;
-    const bool decided = (v[0].state == EXPR_VALUE && v[0].i == decisive) ||
-                         (v[1].state == EXPR_VALUE && v[1].i == decisive);
-
-    out->i = decided == decisive;
-    return decided ? EXPR_VALUE : v[0].state | v[1].state;
+    if (e->count > 1)
+        expr_map(e, rows, in_list, e->values, e->count);
+    else
+        memset(e->result.fixed, 0, rows);
+    expr_members_match(e, rows);
 }
-EXPR_BATCH(connective, 2)
 
-/* Fast path for two columns. A row without a value holds 0. */
+/* Notes the rows in which an operand of AND or OR is `decisive`, and its states. A row without a value holds 0. */
+static void add_operand(struct expr *e, const struct expr *operand, uint8_t decisive, uint32_t rows)
+{
+    const struct vector from = *operand->column;
+    uint8_t *restrict decided = e->result.fixed, *restrict states = e->result.nulls;
+
+    e->result.has_nulls |= from.has_nulls;
+    if (operand->is_constant) {
+        const uint8_t state = expr_state_at(&from, 0);
+        const bool decides = state == EXPR_VALUE && from.fixed[0] == decisive;
+
+        for (size_t i = 0; i < rows; i++) {
+            decided[i] |= decides;
+            states[i] |= state;
+        }
+    } else if (from.has_nulls) {
+        for (size_t i = 0; i < rows; i++) {
+            decided[i] |= (from.nulls[i] | (from.fixed[i] ^ decisive)) == 0;
+            states[i] |= from.nulls[i];
+        }
+    } else {
+        for (size_t i = 0; i < rows; i++)
+            decided[i] |= from.fixed[i] == decisive;
+    }
+}
+
+/* `variant` is the operand that decides the result alone: false for AND, true for OR. */
 static void and_or(struct expr *e, uint32_t rows)
 {
-    if (e->args[0]->is_constant || e->args[1]->is_constant) {
-        connective_batch(e, rows);
-        return;
-    }
-    const struct vector a = *e->args[0]->column, b = *e->args[1]->column;
     const uint8_t decisive = e->function->variant != 0;
-    uint8_t *restrict out = e->result.fixed, *restrict states = e->result.nulls;
 
-    for (size_t i = 0; i < rows; i++)
-        out[i] = (uint8_t)(a.fixed[i] + b.fixed[i] + decisive) >= 2;
-    e->result.has_nulls = a.has_nulls || b.has_nulls;
-    for (uint32_t i = 0; (a.has_nulls || b.has_nulls) && i < rows; i++) {
-        const uint8_t x = expr_state_at(&a, i), y = expr_state_at(&b, i);
-        const bool a_decides = (x | (a.fixed[i] ^ decisive)) == 0;
-        const bool b_decides = (y | (b.fixed[i] ^ decisive)) == 0;
-        states[i] = (uint8_t)((x | y) * (a_decides + b_decides == 0));
+    memset(e->result.fixed, 0, rows);
+    for (uint32_t i = 0; i < e->count; i++)
+        add_operand(e, e->args[i], decisive, rows);
+    uint8_t *restrict out = e->result.fixed, *restrict states = e->result.nulls;
+    uint8_t any_state = EXPR_VALUE;
+
+    for (size_t i = 0; i < rows; i++) {
+        states[i] = out[i] ? EXPR_VALUE : states[i];
+        out[i] = (out[i] == decisive) & (states[i] == EXPR_VALUE);
+        any_state |= states[i];
     }
+    e->result.has_nulls = any_state != EXPR_VALUE;
 }
 
 static uint8_t logical_not(struct expr *e, const struct expr_value *v, struct expr_value *out)
@@ -275,6 +296,14 @@ static uint8_t position_in_list(struct expr *e, const struct expr_value *v, stru
 #define ORDERS(kind, set) .wide = kind, .variant = (set), .finish = expr_compare_instants
 #define CHOICE(used)      .sees_nulls = true, .use = used, .wide = WIDE_CHOICE
 
+const struct expr_function EXPR_IN_LIST = {"in",
+                                           "==*:b",
+                                           .batch = in_long_list,
+                                           ORDERS(WIDE_COMPARE, EQUAL),
+                                           .sees_nulls = true,
+                                           .has_members = true,
+                                           .release = expr_members_close};
+
 const struct expr_function EXPR_LOGIC[] = {
     {"= ==", "==:b", .batch = comparison, ORDERS(WIDE_COMPARE, EQUAL)},
     {"!= <>", "==:b", .batch = comparison, ORDERS(WIDE_COMPARE, LESS | GREATER)},
@@ -287,8 +316,8 @@ const struct expr_function EXPR_LOGIC[] = {
     {"in", "==*:b", .row = in_list, ORDERS(WIDE_COMPARE, EQUAL), .sees_nulls = true},
     {"field", "==*:i", .row = position_in_list, .finish = expr_compare_instants,
      .sees_nulls = true},
-    {"and", "bb:b", .batch = and_or, .variant = false, .sees_nulls = true, .use = USE_DECISIVE},
-    {"or", "bb:b", .batch = and_or, .variant = true, .sees_nulls = true, .use = USE_DECISIVE},
+    {"and", "bb*:b", .batch = and_or, .variant = false, .sees_nulls = true, .use = USE_DECISIVE},
+    {"or", "bb*:b", .batch = and_or, .variant = true, .sees_nulls = true, .use = USE_DECISIVE},
     {"xor", "bb:b", .batch = comparison, .variant = LESS | GREATER},
     {"not", "b:b", .row = logical_not},
     {"isnull", "a:b", .row = is_null, .wide = WIDE_IS_NULL, .sees_nulls = true},

@@ -80,7 +80,9 @@ uint32_t schema_program_bind_index(struct schema_program *p, const struct index_
         size_t used = 0;
 
         program->err = sql_parse_expression(text, &used, &tree, &program->msg);
-        if (sql_node_has_try_cast(tree.root))
+        if (tree.root != NULL && tree.root->size > SQL_NODES_MAX) /* lists count in full */
+            expr_fail_terms(program);
+        if (program->err == 0 && sql_node_has_try_cast(tree.root))
             expr_fail(program, TG_UNSUPPORTED,
                       "TRY_CAST cannot be indexed; index the CAST, which also serves TRY_CAST");
         program->refuses_text_folding = true; /* every scan with a condition binds it again */

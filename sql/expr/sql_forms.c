@@ -26,13 +26,22 @@ static const char *unit_of(struct sql_builder *b, const struct sql_node *node)
     return "";
 }
 
-/* name(list), where the list of TIMESTAMPDIFF and TIMESTAMPADD starts with a unit. */
+/* name(list), where the list of TIMESTAMPDIFF and TIMESTAMPADD starts with a unit. `and`(a, b) gives the
+ * same tree as the operator, in which form it is printed. */
 static struct sql_node *sql_form_call(struct sql_builder *b, const char *name,
                                       struct sql_node *list)
 {
     const bool is_diff = is(name, "timestampdiff");
+    const char *chain = is(name, "and") ? "and" : is(name, "or") ? "or" : NULL;
     char function[32];
 
+    if (b->lexer.err == 0 && chain != NULL && list->count > 1) {
+        struct sql_node *all = list->args[0];
+
+        for (uint32_t i = 1; i < list->count; i++)
+            all = sql_node_chain(b, chain, all, list->args[i]);
+        return all;
+    }
     if (b->lexer.err != 0 || list->count != 3 || (!is_diff && !is(name, "timestampadd")))
         return sql_node_extend(b, sql_node_call(b, name, NULL, NULL), list);
     snprintf(function, sizeof function, "%ss_%s", unit_of(b, list->args[0]),
@@ -93,6 +102,15 @@ struct sql_node *sql_form_compare(struct sql_builder *b, const char *name, struc
     }
     const bool differs = is(name, "!=") || is(name, "<>");
     const bool orders = !differs && !is(name, "<=>") && name[0] != '=';
+
+    if (!orders) {
+        struct sql_node *all = sql_node_call(b, name, left->args[0], right->args[0]);
+
+        for (uint32_t i = 1; i < left->count; i++)
+            all = sql_node_chain(b, differs ? "or" : "and", all,
+                                 sql_node_call(b, name, left->args[i], right->args[i]));
+        return all;
+    }
     const char strict[] = {name[0], '\0'};
     uint32_t i = left->count - 1;
     struct sql_node *rest = sql_node_call(b, name, left->args[i], right->args[i]);
@@ -100,29 +118,21 @@ struct sql_node *sql_form_compare(struct sql_builder *b, const char *name, struc
     while (i-- > 0) {
         struct sql_node *x = left->args[i], *y = right->args[i];
 
-        rest = sql_node_call(b, differs ? "or" : "and", sql_node_call(b, orders ? "=" : name, x, y),
-                             rest);
-        if (orders)
-            rest = sql_node_call(b, "or", sql_node_call(b, strict, x, y), rest);
+        rest = sql_node_call(b, "and", sql_node_call(b, "=", x, y), rest);
+        rest = sql_node_call(b, "or", sql_node_call(b, strict, x, y), rest);
     }
     return rest;
 }
 
-/* Balanced, so that a long list is not nested deeply. */
-static struct sql_node *equals_any(struct sql_builder *b, struct sql_node *row,
-                                   struct sql_node *const *rows, uint32_t count)
-{
-    if (count == 1)
-        return sql_form_compare(b, "=", row, rows[0]);
-    struct sql_node *first = equals_any(b, row, rows, count / 2);
-    return sql_node_call(b, "or", first, equals_any(b, row, rows + count / 2, count - count / 2));
-}
-
 struct sql_node *sql_form_in(struct sql_builder *b, struct sql_node *value, struct sql_node *list)
 {
-    if (b->lexer.err == 0 && is_row(value))
-        return equals_any(b, value, list->args, list->count);
-    return sql_node_extend(b, sql_node_call(b, "in", value, NULL), list);
+    if (b->lexer.err != 0 || !is_row(value))
+        return sql_node_extend(b, sql_node_call(b, "in", value, NULL), list);
+    struct sql_node *any = sql_form_compare(b, "=", value, list->args[0]);
+
+    for (uint32_t i = 1; i < list->count && b->lexer.err == 0; i++)
+        any = sql_node_chain(b, "or", any, sql_form_compare(b, "=", value, list->args[i]));
+    return any;
 }
 
 /* ---- Aggregates ---- */

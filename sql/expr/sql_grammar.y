@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The Lemon grammar of expressions, with Doris's operator precedence. sql_parse.c feeds it tokens.
- * The tree owns every node, so the rules need no destructors. A token's value is never NULL. */
+ * The tree owns every node, so the rules need no destructors. A token's value is NULL only for
+ * a comma or a parenthesis. */
 %include {
 #include "sql/expr/sql_forms.h"
 #include "sql/expr/sql_parser.h"
@@ -39,9 +40,9 @@
 
 input ::= expr(E). { b->tree->root = E; }
 
-expr(R) ::= expr(A) OR expr(B).  { R = CALL("or", A, B); }
+expr(R) ::= expr(A) OR expr(B).  { R = sql_node_chain(b, "or", A, B); }
 expr(R) ::= expr(A) XOR expr(B). { R = CALL("xor", A, B); }
-expr(R) ::= expr(A) AND expr(B). { R = CALL("and", A, B); }
+expr(R) ::= expr(A) AND expr(B). { R = sql_node_chain(b, "and", A, B); }
 expr(R) ::= NOT expr(A).         { R = CALL("not", A, NULL); }
 expr(R) ::= test(R).
 

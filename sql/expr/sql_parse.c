@@ -40,14 +40,11 @@ static const struct {
               {"|", TOKEN_BITOR},
               {"^", TOKEN_BITXOR},
               {"~", TOKEN_BITNOT},
-              {"(", TOKEN_LP},
-              {")", TOKEN_RP},
               {"[", TOKEN_LB},
               {"]", TOKEN_RB},
               {"{", TOKEN_LC},
               {"}", TOKEN_RC},
               {":", TOKEN_COLON},
-              {",", TOKEN_COMMA},
               {".", TOKEN_DOT},
               {"and", TOKEN_AND},
               {"as", TOKEN_AS},
@@ -132,6 +129,11 @@ static int classify(struct sql_builder *b, struct sql_node **value)
             b->double_quoted = token->at;
         token->has_nul = false;
         return number ? TOKEN_NUMBER : TOKEN_STRING;
+    }
+    /* These are half of the tokens of a long list, and need no node. */
+    if (token->kind == SQL_SYMBOL && strchr(",()", token->at[0]) != NULL && token->at[0] != '\0') {
+        *value = NULL;
+        return token->at[0] == ',' ? TOKEN_COMMA : token->at[0] == '(' ? TOKEN_LP : TOKEN_RP;
     }
     for (size_t i = 0; i < sizeof TOKENS / sizeof TOKENS[0]; i++) {
         const char *text = TOKENS[i].text;
@@ -258,7 +260,8 @@ static int classify_in_context(struct sql_builder *b, const struct progress *p,
                  {"separator", TOKEN_SEPARATOR, ""}};
     const bool in_call = p->parentheses > 0 && (p->after_operand || p->previous == TOKEN_SIDE);
 
-    if (p->parentheses == 0 && !p->after_operand)
+    if ((p->parentheses == 0 && !p->after_operand) ||
+        (b->lexer.token.kind != SQL_WORD && callee_of(p) != CALLEE_CONVERT))
         return 0;
     for (size_t i = 0; i < sizeof WORDS / sizeof WORDS[0]; i++) {
         const int token = WORDS[i].token;

@@ -5,7 +5,7 @@
 
 #include "sql/expr/sql_tree.h"
 
-enum { SQL_EXPRESSION_BYTES_MAX = 1024 * 1024 };
+enum { SQL_EXPRESSION_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* If `used` is not NULL, a comma outside parentheses also ends the expression, and *used is its
  * offset. Returns 0, TG_SYNTAX, TG_INVALID, TG_UNSUPPORTED or TG_NOMEM; then *tree is empty. */

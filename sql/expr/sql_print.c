@@ -67,7 +67,7 @@ static bool is_infix(const struct sql_node *node)
 
     for (size_t i = 0; i < sizeof words / sizeof *words; i++)
         found = found || is_call(node, words[i]);
-    return found && node->count == 2 && !has_row(node);
+    return found && (node->count == 2 || sql_node_is_chain(node)) && !has_row(node);
 }
 
 static void print_node(const struct printer *p, const struct sql_node *node, bool is_operand);
@@ -91,8 +91,10 @@ static void print_call(const struct printer *p, const struct sql_node *node, boo
     buf_append_str(p->out, is_operand && is_operation ? "(" : "");
     if (is_infix(node)) {
         print_node(p, node->args[0], true);
-        buf_printf(p->out, " %s ", node->text);
-        print_node(p, node->args[1], true);
+        for (uint32_t i = 1; i < node->count; i++) {
+            buf_printf(p->out, " %s ", node->text);
+            print_node(p, node->args[i], true);
+        }
     } else if (is_in) {
         print_node(p, node->args[0], true);
         buf_append_str(p->out, " in ");
@@ -119,7 +121,7 @@ static void print_call(const struct printer *p, const struct sql_node *node, boo
 static void print_node(const struct printer *p, const struct sql_node *node, bool is_operand)
 {
     /* BETWEEN and CASE repeat an operand, so nesting them multiplies the text. */
-    if (p->out->err == 0 && p->out->len - p->start > SQL_EXPRESSION_BYTES_MAX)
+    if (p->out->err == 0 && p->out->len - p->start > SQL_PRINTED_BYTES_MAX)
         p->out->err = TG_TOO_LARGE;
     if (p->out->err != 0)
         return;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "common/base/memory_account.h"
 #include "common/types/type_widen.h"
@@ -34,6 +35,16 @@ bool sql_node_equal(const struct sql_node *a, const struct sql_node *b)
     return true;
 }
 
+bool sql_node_is_call(const struct sql_node *node, const char *name)
+{
+    return node->kind == SQL_NODE_CALL && strcasecmp(node->text, name) == 0;
+}
+
+bool sql_node_is_chain(const struct sql_node *node)
+{
+    return node->count > 1 && (sql_node_is_call(node, "and") || sql_node_is_call(node, "or"));
+}
+
 bool sql_node_has_set(const struct sql_node *node)
 {
     for (uint32_t i = 0; node != NULL && i < node->count; i++)
@@ -51,7 +62,7 @@ static struct sql_node *new_node(struct sql_builder *b, enum sql_node_kind kind,
         return NULL;
     }
     node->kind = kind;
-    node->size = 1;
+    node->size = node->terms = 1;
     node->older = b->tree->newest;
     node->len = (uint32_t)text.len;
     memcpy(node->text, text.data, text.len);
@@ -68,26 +79,42 @@ struct sql_node *sql_node_string(struct sql_builder *b, struct slice text)
     return new_node(b, SQL_NODE_STRING, text);
 }
 
+/* A call without a name only collects the arguments of another. */
+static bool is_long_list(const struct sql_node *node)
+{
+    return node->count > SQL_SHORT_LIST_MAX &&
+           (sql_node_is_call(node, "") || sql_node_is_call(node, "in") || sql_node_is_chain(node));
+}
+
 struct sql_node *sql_node_add(struct sql_builder *b, struct sql_node *node, struct sql_node *arg)
 {
     if (b->lexer.err != 0)
         return NULL;
-    struct sql_node **args =
-        memory_realloc(node->args, (node->count + 1) * sizeof(struct sql_node *));
-    if (args == NULL) {
-        sql_lexer_fail_at(&b->lexer, TG_NOMEM, "out of memory");
-        return NULL;
+    if ((node->count & (node->count - 1)) == 0) { /* a power of two, or zero */
+        struct sql_node **args =
+            memory_realloc(node->args, MAX(2 * node->count, 1) * sizeof(struct sql_node *));
+
+        if (args == NULL) {
+            sql_lexer_fail_at(&b->lexer, TG_NOMEM, "out of memory");
+            return NULL;
+        }
+        node->args = args;
     }
-    node->args = args;
     node->args[node->count++] = arg;
     node->size += arg->size;
+    node->terms = is_long_list(node) ? MAX(node->terms, arg->terms + 1) : node->terms + arg->terms;
     if (node->depth <= arg->depth)
         node->depth = arg->depth + 1;
     if (node->depth > SQL_DEPTH_MAX)
         sql_lexer_fail_at(&b->lexer, TG_INVALID, "the expression is nested too deeply");
-    if (node->size > SQL_NODES_MAX)
+    if (node->terms > SQL_NODES_MAX)
         sql_lexer_fail_at(&b->lexer, TG_INVALID, "the expression has more than %d terms",
                           SQL_NODES_MAX);
+    if (node->size > SQL_SIZE_MAX)
+        sql_lexer_fail_at(&b->lexer, TG_INVALID,
+                          "with its lists, the expression has more than %d terms; split the "
+                          "request, or load the values into a table and use IN (query)",
+                          SQL_SIZE_MAX);
     return node;
 }
 
@@ -99,6 +126,14 @@ struct sql_node *sql_node_call(struct sql_builder *b, const char *name, struct s
     if (first != NULL)
         node = sql_node_add(b, node, first);
     return second != NULL ? sql_node_add(b, node, second) : node;
+}
+
+struct sql_node *sql_node_chain(struct sql_builder *b, const char *name, struct sql_node *first,
+                                struct sql_node *next)
+{
+    if (b->lexer.err == 0 && sql_node_is_chain(first) && sql_node_is_call(first, name))
+        return sql_node_add(b, first, next);
+    return sql_node_call(b, name, first, next);
 }
 
 struct sql_node *sql_node_cast(struct sql_builder *b, struct sql_node *value,

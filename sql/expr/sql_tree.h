@@ -6,7 +6,12 @@
 #include "common/types/types.h"
 #include "sql/expr/sql_lexer.h"
 
-enum { SQL_DEPTH_MAX = 200, SQL_NODES_MAX = 8192 };
+enum {
+    SQL_DEPTH_MAX = 200,
+    SQL_NODES_MAX = 8192,           /* of sql_node.terms */
+    SQL_SIZE_MAX = 2 * 1024 * 1024, /* of sql_node.size */
+    SQL_SHORT_LIST_MAX = 8          /* arguments; an IN, AND or OR with more is long */
+};
 
 struct vector;
 
@@ -34,7 +39,8 @@ struct sql_node {
     uint32_t count;
     struct sql_node **args; /* a node may be an argument of several others */
     uint32_t depth;
-    uint32_t size; /* nodes that a traversal visits */
+    uint32_t size;  /* nodes that a traversal visits */
+    uint32_t terms; /* the same, but the rest of a long list counts as its largest item */
     struct sql_node *older;
     uint32_t len; /* of the text, in which a string may have NUL bytes */
     char text[];  /* the literal or name; terminated */
@@ -48,6 +54,9 @@ struct sql_tree {
 void sql_tree_close(struct sql_tree *tree);
 /* Whether two expressions are written alike, apart from qualifiers and the case of names. */
 bool sql_node_equal(const struct sql_node *a, const struct sql_node *b);
+bool sql_node_is_call(const struct sql_node *node, const char *name);
+/* Whether the node is an AND or an OR. It may have any number of operands. */
+bool sql_node_is_chain(const struct sql_node *node);
 /* Whether the node or one below it has a set. Accepts NULL. */
 bool sql_node_has_set(const struct sql_node *node);
 /* TRY_CAST is a call of "try_cast" whose argument is the CAST. */
@@ -77,6 +86,9 @@ struct sql_node *sql_node_add(struct sql_builder *b, struct sql_node *node, stru
 /* A call with up to two arguments; pass NULL for fewer. */
 struct sql_node *sql_node_call(struct sql_builder *b, const char *name, struct sql_node *first,
                                struct sql_node *second);
+/* `first` AND `next`, or OR. If `first` is such a call, it is extended, so nothing else may refer to it. */
+struct sql_node *sql_node_chain(struct sql_builder *b, const char *name, struct sql_node *first,
+                                struct sql_node *next);
 struct sql_node *sql_node_cast(struct sql_builder *b, struct sql_node *value,
                                struct column_type type);
 struct sql_node *sql_node_convert_tz(struct sql_builder *b, struct sql_node *time, const char *from,

@@ -370,18 +370,18 @@ static bool has_comment(const struct sql_lexer *lexer)
 int session_statement_parse(struct slice text, struct session_statement *statement,
                             struct tg_errmsg *msg)
 {
+    static const char *const MAY_BE_LONG[] = {"SELECT",  "WITH",   "(",      "INSERT",
+                                              "REPLACE", "UPDATE", "DELETE", NULL};
     struct sql_lexer lexer;
     const bool is_long = text.len > QUERY_TEXT_MAX;
     int err = sql_lexer_open(&lexer, text.len > 0 ? (const char *)text.data : "",
                              is_long ? LEADING_BYTES : text.len, msg);
 
     memset(statement, 0, sizeof *statement);
-    if (is_long && (text.len > SQL_LONG_TEXT_MAX ||
-                    !(sql_lexer_is(&lexer, "INSERT") || sql_lexer_is(&lexer, "REPLACE") ||
-                      sql_lexer_is(&lexer, "UPDATE"))))
+    if (is_long && (text.len > SQL_LONG_TEXT_MAX || !sql_lexer_is_any(&lexer, MAY_BE_LONG)))
         err = tg_fail(msg, CAUSE_PACKET_TOO_LARGE,
-                      "the statement is longer than %d bytes; only INSERT, REPLACE and UPDATE "
-                      "may be, up to 'max_allowed_packet' (%d bytes)",
+                      "the statement is longer than %d bytes; only SELECT, INSERT, REPLACE, "
+                      "UPDATE and DELETE may be, up to 'max_allowed_packet' (%d bytes)",
                       QUERY_TEXT_MAX, SQL_LONG_TEXT_MAX);
     if (err == 0 && !at_end(&lexer))
         err = parse_statement(&lexer, statement);

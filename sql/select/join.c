@@ -71,8 +71,8 @@ static bool reads_only(const struct run *r, const struct side *side, const struc
 static void collect_equalities(struct run *r, const struct sql_node *node)
 {
     if (node != NULL && pushdown_is_call(node, "and")) {
-        collect_equalities(r, node->args[0]);
-        collect_equalities(r, node->args[1]);
+        for (uint32_t i = 0; i < node->count; i++)
+            collect_equalities(r, node->args[i]);
     } else if (node != NULL && pushdown_is_call(node, "=") && r->equality_count < EQUALITIES_MAX) {
         r->equalities[r->equality_count++] = node;
     }
@@ -81,8 +81,9 @@ static void collect_equalities(struct run *r, const struct sql_node *node)
 /* Whether the condition rejects every row that an outer join would extend with NULLs. */
 static bool rejects_nulls(const struct run *r, const struct sql_node *node)
 {
-    if (node != NULL && pushdown_is_call(node, "and"))
-        return rejects_nulls(r, node->args[0]) || rejects_nulls(r, node->args[1]);
+    for (uint32_t i = 0; node != NULL && pushdown_is_call(node, "and") && i < node->count; i++)
+        if (rejects_nulls(r, node->args[i]))
+            return true;
     return node != NULL && pushdown_is_call(node, "=") &&
            (has_column(&r->build, column_of(r, node->args[0])) ||
             has_column(&r->build, column_of(r, node->args[1])));
@@ -110,8 +111,8 @@ static void push_implied(struct run *r, struct side *side, struct sql_node *a, s
                          const struct sql_node *condition)
 {
     if (condition != NULL && pushdown_is_call(condition, "and")) {
-        push_implied(r, side, a, b, condition->args[0]);
-        push_implied(r, side, a, b, condition->args[1]);
+        for (uint32_t i = 0; i < condition->count; i++)
+            push_implied(r, side, a, b, condition->args[i]);
     } else if (condition != NULL && pushdown_is_call(condition, "=") &&
                condition->args[1]->kind == SQL_NODE_STRING &&
                column_of(r, condition->args[0]) == column_of(r, a)) {

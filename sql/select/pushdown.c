@@ -10,7 +10,8 @@
 
 bool pushdown_is_call(const struct sql_node *node, const char *name)
 {
-    return node->kind == SQL_NODE_CALL && node->count == 2 && strcmp(node->text, name) == 0;
+    return node->kind == SQL_NODE_CALL && (node->count == 2 || sql_node_is_chain(node)) &&
+           strcmp(node->text, name) == 0;
 }
 
 bool pushdown_is_constant(const struct sql_node *node)
@@ -114,7 +115,8 @@ static bool may_refuse_loss(const struct pushdown *p, const struct sql_node *con
 static bool fits(const struct sql_node *a, const struct sql_node *b)
 {
     /* Half of the limits, because a read adds conditions of its own. */
-    return a->size + b->size < SQL_NODES_MAX / 2 && MAX(a->depth, b->depth) < SQL_DEPTH_MAX / 2;
+    return a->terms + b->terms < SQL_NODES_MAX / 2 && a->size + b->size < SQL_SIZE_MAX / 2 &&
+           MAX(a->depth, b->depth) < SQL_DEPTH_MAX / 2;
 }
 
 const struct sql_node *pushdown_add(const struct pushdown *p, const struct sql_node *where,
@@ -122,8 +124,11 @@ const struct sql_node *pushdown_add(const struct pushdown *p, const struct sql_n
 {
     if (condition == NULL || p->ctx->err != 0)
         return where;
-    if (pushdown_is_call(condition, "and"))
-        return pushdown_add(p, pushdown_add(p, where, condition->args[0]), condition->args[1]);
+    if (pushdown_is_call(condition, "and")) {
+        for (uint32_t i = 0; i < condition->count; i++)
+            where = pushdown_add(p, where, condition->args[i]);
+        return where;
+    }
     /* A string is a valid operand of AND, but not a valid condition. */
     if (condition->kind == SQL_NODE_STRING || !can_push(p, condition) ||
         (where != NULL && !fits(where, condition)) || may_refuse_loss(p, condition))

@@ -22,7 +22,7 @@ struct pushdown {
 /* Returns `where` AND those parts of `condition` that can be evaluated on `to`. Either may be NULL. */
 const struct sql_node *pushdown_add(const struct pushdown *p, const struct sql_node *where,
                                     const struct sql_node *condition);
-/* Whether the node is this operator with two operands. */
+/* Whether the node is this operator with two operands or, for AND and OR, more. */
 bool pushdown_is_call(const struct sql_node *node, const char *name);
 /* Whether the node has the same value for all rows, and has no set. */
 bool pushdown_is_constant(const struct sql_node *node);

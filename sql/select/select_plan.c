@@ -407,8 +407,12 @@ static bool has_false_part(struct binder *b, const struct sql_node *node)
 {
     struct projection p = {0};
 
-    if (pushdown_is_call(node, "and"))
-        return has_false_part(b, node->args[0]) || has_false_part(b, node->args[1]);
+    if (pushdown_is_call(node, "and")) {
+        for (uint32_t i = 0; i < node->count; i++)
+            if (has_false_part(b, node->args[i]))
+                return true;
+        return false;
+    }
     if (!pushdown_is_constant(node) || node->kind == SQL_NODE_STRING || !open_projection(b, &p)) {
         projection_close(&p);
         return false;

@@ -240,8 +240,7 @@ static void evaluate(const struct evaluation *e, struct sql_subquery *subquery,
 /* Whether a NULL in this argument selects the same rows as false, if that holds for the node. */
 static bool passes_null_as_false(const struct sql_node *node, uint32_t argument)
 {
-    return is_call(node, "and", 2) || is_call(node, "or", 2) ||
-           (is_call(node, "in", 2) && argument == 1);
+    return sql_node_is_chain(node) || (is_call(node, "in", 2) && argument == 1);
 }
 
 /* Evaluates the subqueries in `node`. `null_is_false` holds for a condition and its operands of AND and OR. */
@@ -306,6 +305,7 @@ void subquery_forget(const struct sql_statement *statement)
             s->in->args[0] = s->operand;
             s->in->count = 2;
             s->in->size = 1 + s->operand->size + s->cast->size;
+            s->in->terms = 1 + s->operand->terms + s->cast->terms;
         }
         sql_tree_close(&s->values);
         *s = (struct sql_subquery){.select = s->select, .is_exists = s->is_exists};

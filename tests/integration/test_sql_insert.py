@@ -355,7 +355,8 @@ def test_long_statements(c, db):
     assert run(db, three).rowcount == 3
     assert c.sql(three, db.name)["affected_rows"] == 3
     assert error(db, three + ", (nope, '')") == 1054
-    assert error(db, f"SELECT '{longest}'") == 1153
+    assert query(db, f"SELECT length('{longest}')") == [(MIB,)]
+    assert error(db, f"SHOW TABLES LIKE '{longest}'") == 1153
     assert query(db, "SELECT count(*), min(length(s)) FROM t") == [(6, MIB)]
     run(db, "CREATE TABLE u (k INT PRIMARY KEY, b LONGBLOB)", "INSERT INTO u VALUES (1, '')")
     run(db, f"UPDATE u SET b = X'{'ff' * MIB}' WHERE k = 1")

@@ -483,6 +483,7 @@ static void on_backend(struct backend_wait *wait, const struct backend *backend)
     struct loop *loop = call->frontend->link->loop;
     uuid_generate(call->frontend->random, call->open.id);
     call->tried++;
+    call->text_sent = call->long_text.len - call->open.more_text;
     call->running = backend_list_begin(&call->frontend->backends, call->backend.node);
     if (call->check == NULL && !is_bound_to_participant(call)) {
         call->check = loop_timer_open(loop, check_participant, call);
@@ -828,8 +829,8 @@ static void on_started(struct loop_call *step)
                statement.kind == STATEMENT_KILL_QUERY ||
                statement.kind == STATEMENT_KILL_CONNECTION) {
         process_call_start(call->frontend, call->open.session.user, &statement, respond, call);
-    } else if (statement.kind == STATEMENT_WRITE) {
-        run_on_participant(call);
+    } else if (statement.kind == STATEMENT_WRITE || call->long_text.len > 0) {
+        run_on_participant(call); /* a long SELECT is not parsed here */
     } else {
         list_process(call);
         if (call->is_select)
@@ -887,7 +888,7 @@ struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_sess
     memcpy(call->open.client, call->client, sizeof call->open.client);
     if (text.len > QUERY_TEXT_MAX) {
         call->long_text = text;
-        call->text_sent = text.len = QUERY_TEXT_MAX;
+        text.len = QUERY_TEXT_MAX;
         call->open.more_text = (uint32_t)(call->long_text.len - text.len);
     }
     /* Both are copied into a message, and that for each attempt. The end of a transaction frees

@@ -33,13 +33,16 @@ bool sql_is_local(struct sql_context *ctx, const struct sql_statement *statement
 /* The string that the condition requires the column to equal, or "". */
 static const char *required_value(const struct sql_node *where, const char *column)
 {
-    if (where == NULL || where->kind != SQL_NODE_CALL || where->count != 2)
+    if (where == NULL || where->kind != SQL_NODE_CALL || where->count < 2)
         return "";
     const struct sql_node *left = where->args[0], *right = where->args[1];
 
     if (strcmp(where->text, "and") == 0) {
-        const char *value = required_value(left, column);
-        return value[0] != 0 ? value : required_value(right, column);
+        const char *value = "";
+
+        for (uint32_t i = 0; i < where->count && value[0] == 0; i++)
+            value = required_value(where->args[i], column);
+        return value;
     }
     return strcmp(where->text, "=") == 0 && left->kind == SQL_NODE_COLUMN &&
                    strcasecmp(left->text, column) == 0 && right->kind == SQL_NODE_STRING
