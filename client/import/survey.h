@@ -51,6 +51,8 @@ struct survey {
     size_t checked;   /* bytes of the window that have passed */
     uint64_t skip;    /* bytes at the start of the input that are not to be sent */
     struct survey_fields fields;
+    struct json_key *keys;    /* a hash table, only during survey_json */
+    uint64_t compared_names;  /* to find those keys; a count of work, for tests */
     const char *repeated_key; /* a name in `fields` whose key some JSON object has twice, or NULL */
     struct buf *headers;      /* Stream Load header lines */
     struct buf *description;  /* for the user */

@@ -2,12 +2,22 @@
 /* Collects keys and types. Syntax errors are left to the server, which reports them by row. */
 #include "client/import/survey_json.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/hash.h"
 #include "common/base/json.h"
 
 #define SPACE " \t\r\n"
+
+enum { IGNORED = -1, KEYS_MAX = 64 * 1024 /* beyond which ignored ones are not remembered */ };
+
+struct json_key {
+    UT_hash_handle hh;
+    int field; /* or IGNORED */
+    char name[];
+};
 
 /* Advances *at past the given characters. Returns the next one, or -1 at the end of the window. */
 static int skip(const struct survey *s, size_t *at, const char *characters)
@@ -28,16 +38,57 @@ bool survey_is_json(const struct survey *s)
            (first == '[' && (second == '{' || second == '[' || second == '"' || second == ']'));
 }
 
-/* Rows usually repeat the order of their keys, so `expected` is tried first. */
-static int find_field(const struct survey *s, struct slice name, int expected)
+static void remember_key(struct survey *s, struct slice name, int field)
 {
-    for (uint32_t i = 0; i < s->fields.count; i++) {
-        uint32_t field = ((uint32_t)expected + i) % s->fields.count;
+    struct json_key *key = tg_must_calloc(1, sizeof *key + name.len);
 
-        if (slice_equal(name, survey_field_name(s, field)))
-            return (int)field;
+    key->field = field;
+    memcpy(key->name, name.data, name.len);
+    HASH_ADD_KEYPTR(hh, s->keys, key->name, (unsigned)name.len, key);
+}
+
+static void forget_keys(struct survey *s)
+{
+    struct json_key *key = s->keys;
+
+    HASH_CLEAR(hh, s->keys);
+    while (key != NULL) {
+        struct json_key *next = key->hh.next;
+
+        free(key);
+        key = next;
     }
-    return -1;
+}
+
+/* Replaces *field, which is that of the previous key, by the field for this one. Adds it if it is new. */
+static int find_field(struct survey *s, struct slice name, int *field)
+{
+    const uint32_t next = (uint32_t)(*field + 1);
+    const struct json_key *key;
+
+    s->compared_names++;
+    /* Rows usually repeat the order of their keys. */
+    if (next < s->fields.count && slice_equal(name, survey_field_name(s, next))) {
+        *field = (int)next;
+        return 0;
+    }
+    HASH_FIND(hh, s->keys, name.data, (unsigned)name.len, key);
+    if (key != NULL) {
+        *field = key->field;
+        return 0;
+    }
+    s->compared_names += s->table->count; /* by the searches for its column */
+    if (s->options->ignore_unknown && !s->table->inferred &&
+        column_list_match(s->table, name, NULL) < 0) {
+        *field = IGNORED;
+        if (HASH_COUNT(s->keys) < KEYS_MAX && name.len < NAME_BYTES)
+            remember_key(s, name, IGNORED);
+        return 0;
+    }
+    if ((*field = survey_add_field(s, name)) < 0)
+        return *field;
+    remember_key(s, name, *field);
+    return survey_link_fields(s);
 }
 
 static void infer_type(const struct survey *s, struct type_guess *guess,
@@ -67,18 +118,14 @@ static int add_row(struct survey *s, const struct json_value *row)
     struct json_iter members;
     struct slice name;
     bool is_seen[COLUMNS_MAX] = {false};
-    int field = -1, err;
+    int field = IGNORED, err;
 
     for (json_iter_init(&members, row);
          !s->options->own_columns && json_iter_member(&members, &name, &value);) {
-        field = find_field(s, name, field + 1);
-        if (field < 0 && s->options->ignore_unknown && !s->table->inferred &&
-            column_list_match(s->table, name, NULL) < 0)
-            continue;
-        if (field < 0 && (field = survey_add_field(s, name)) < 0)
-            return field;
-        if ((err = survey_link_fields(s)) != 0)
+        if ((err = find_field(s, name, &field)) != 0)
             return err;
+        if (field == IGNORED)
+            continue;
         if (is_seen[field])
             s->repeated_key = s->fields.names[field];
         else if (survey_is_new_column(s, s->fields.targets[field]))
@@ -175,5 +222,6 @@ int survey_json(struct survey *s)
             s->at += line_end != NULL ? (size_t)(line_end - text) + 1 : left;
     }
     json_pool_close(pool);
+    forget_keys(s);
     return err != 0 ? err : add_paths(s);
 }
