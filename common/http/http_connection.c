@@ -288,8 +288,10 @@ static size_t http_connection_handle_head(struct http_connection *connection, co
         return skipped + len;
     }
     struct tg_errmsg msg;
-    if ((err == 0 ? end : len) > INBOUND_FREE_BYTES &&
-        !inbound_may_buffer(&connection->client, 3 * (size_t)HTTP_HEAD_BYTES_MAX, true, &msg)) {
+    /* The buffer may double before the next check, and the exchange gets a copy. */
+    const size_t head_bytes = err == 0 ? end : len;
+    if (head_bytes > INBOUND_FREE_BYTES &&
+        !inbound_may_buffer(&connection->client, 3 * head_bytes, true, &msg)) {
         http_connection_reject(connection, head, 503, msg.text, NULL);
         return skipped + len;
     }

@@ -31,10 +31,10 @@ struct http_head {
     struct http_header headers[HTTP_HEADERS_MAX];
 };
 
-/* Buffer size that http_head_parse needs for a head of len bytes. */
+/* Buffer size that http_head_parse needs for a head of len bytes: the head, and a copy of its path. */
 static inline size_t http_head_text_bytes(size_t len)
 {
-    return 2 * len + 2;
+    return len + (len < HTTP_TARGET_BYTES_MAX ? len : HTTP_TARGET_BYTES_MAX) + 2;
 }
 
 /* Parses, in place, a head accepted by http_head_scan. text holds its len bytes in a buffer of

@@ -572,7 +572,7 @@ paths:
       summary: Read a table
       servers: [*coordinator, *participant]
       x-requires: [SELECT_PRIV]
-      parameters:
+      parameters: &scan
         - $ref: '#/components/parameters/db'
         - $ref: '#/components/parameters/table'
         - $ref: '#/components/parameters/version'
@@ -607,6 +607,17 @@ paths:
       responses:
         '200': {$ref: '#/components/responses/Rows'}
         default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: scanWithForm
+      tags: [Reads]
+      summary: The same, with any of the query parameters in the body
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters: *scan
+      requestBody: {$ref: '#/components/requestBodies/ReadForm'}
+      responses:
+        '200': {$ref: '#/components/responses/Rows'}
+        default: {$ref: '#/components/responses/Error'}
 
   /api/{db}/{table}/_get:
     get:
@@ -615,7 +626,7 @@ paths:
       summary: Read the rows of a key
       servers: [*coordinator, *participant]
       x-requires: [SELECT_PRIV]
-      parameters:
+      parameters: &getRows
         - $ref: '#/components/parameters/db'
         - $ref: '#/components/parameters/table'
         - $ref: '#/components/parameters/key'
@@ -639,6 +650,17 @@ paths:
       responses:
         '200': {$ref: '#/components/responses/Rows'}
         default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: getRowsWithForm
+      tags: [Reads]
+      summary: The same, with any of the query parameters in the body
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters: *getRows
+      requestBody: {$ref: '#/components/requestBodies/ReadForm'}
+      responses:
+        '200': {$ref: '#/components/responses/Rows'}
+        default: {$ref: '#/components/responses/Error'}
 
   /api/{db}/{table}/_range:
     get:
@@ -647,7 +669,7 @@ paths:
       summary: Read a range of keys in order
       servers: [*coordinator, *participant]
       x-requires: [SELECT_PRIV]
-      parameters:
+      parameters: &getRange
         - $ref: '#/components/parameters/db'
         - $ref: '#/components/parameters/table'
         - name: from
@@ -678,6 +700,17 @@ paths:
       responses:
         '200': {$ref: '#/components/responses/Rows'}
         default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: getRangeWithForm
+      tags: [Reads]
+      summary: The same, with any of the query parameters in the body
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters: *getRange
+      requestBody: {$ref: '#/components/requestBodies/ReadForm'}
+      responses:
+        '200': {$ref: '#/components/responses/Rows'}
+        default: {$ref: '#/components/responses/Error'}
 
   /api/{db}/{table}/_changes:
     get:
@@ -689,7 +722,7 @@ paths:
         return what the transaction's commit would change.
       servers: [*coordinator, *participant]
       x-requires: [SELECT_PRIV]
-      parameters:
+      parameters: &getChanges
         - $ref: '#/components/parameters/db'
         - $ref: '#/components/parameters/table'
         - {name: mode, in: query, schema: {type: string, enum: [log, cdc, net, keys]}}
@@ -712,6 +745,17 @@ paths:
         - $ref: '#/components/parameters/timezone'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/include_deleted'
+      responses:
+        '200': {$ref: '#/components/responses/Rows'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: getChangesWithForm
+      tags: [Reads]
+      summary: The same, with any of the query parameters in the body
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters: *getChanges
+      requestBody: {$ref: '#/components/requestBodies/ReadForm'}
       responses:
         '200': {$ref: '#/components/responses/Rows'}
         default: {$ref: '#/components/responses/Error'}
@@ -766,7 +810,7 @@ paths:
       summary: Read the versions of a key
       servers: [*coordinator, *participant]
       x-requires: [SELECT_PRIV]
-      parameters:
+      parameters: &getHistory
         - $ref: '#/components/parameters/db'
         - $ref: '#/components/parameters/table'
         - $ref: '#/components/parameters/key'
@@ -786,6 +830,17 @@ paths:
         - $ref: '#/components/parameters/timezone'
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/include_deleted'
+      responses:
+        '200': {$ref: '#/components/responses/Rows'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: getHistoryWithForm
+      tags: [Reads]
+      summary: The same, with any of the query parameters in the body
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters: *getHistory
+      requestBody: {$ref: '#/components/requestBodies/ReadForm'}
       responses:
         '200': {$ref: '#/components/responses/Rows'}
         default: {$ref: '#/components/responses/Error'}
@@ -2847,6 +2902,14 @@ components:
       in: header
       description: Commits only if no later version changed the same partitions; may also be a time
       schema: {type: integer, format: int64}
+  requestBodies:
+    ReadForm:
+      description: Parameters that are too long for a URL; at most 16 MiB
+      content:
+        application/x-www-form-urlencoded:
+          schema: {type: object, additionalProperties: {type: string}}
+          example: where=id+IN+(1,2)
+
   responses:
     Error:
       description: >-

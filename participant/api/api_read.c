@@ -12,9 +12,11 @@
 #include "common/base/fair_share.h"
 #include "common/base/json.h"
 #include "common/base/quarantine.h"
+#include "common/base/thread_pool.h"
 #include "participant/api/read_stream.h"
 
 enum { PARAMETER_SHOWN_BYTES = 64, HEADERS_BYTES = 384 + FEED_TOKEN_BYTES };
+enum { READ_FORM_BYTES_MAX = SQL_EXPRESSION_BYTES_MAX };
 
 static const char *const CONTENT_TYPES[] = {
     [RESULT_JSON_LINES] = "application/x-ndjson",
@@ -28,6 +30,17 @@ struct http_read {
     struct read_stream *stream;
     struct guard *guard; /* NULL unless it is a feed */
     char user[NAME_BYTES];
+    struct memory_account *account; /* of a request that was parsed from a body; else NULL */
+};
+
+/* What a read needs from its route. */
+struct read_call {
+    struct loop *loop;
+    struct read_service *service;
+    struct guard *guard;
+    struct load_history *history;
+    enum read_kind kind;
+    struct http_exchange *exchange;
 };
 
 /* Loads report the errors of a transaction with HTTP 200, which a reader would take for rows. */
@@ -171,6 +184,7 @@ static void on_stop(void *service, const atomic_bool *stop)
 static void free_read(struct http_read *read)
 {
     read_request_close(&read->request);
+    memory_account_close(read->account);
     free(read);
 }
 
@@ -199,23 +213,34 @@ static int check_quarantine(const struct read_request *request, const char *user
     return quarantine_admit(&read, msg);
 }
 
-void api_read(struct loop *loop, struct read_service *service, struct guard *guard,
-              struct load_history *history, enum read_kind kind, struct http_exchange *exchange,
-              const struct http_params *params)
+/* `query` has the parameters. Any thread. */
+static int parse(struct http_read *read, enum read_kind kind, const struct http_params *params,
+                 const char *query, struct tg_errmsg *msg)
 {
-    const struct http_request *http = http_exchange_request(exchange);
-    struct http_read *read = tg_must_malloc(sizeof *read);
-    struct tg_errmsg msg = {0};
+    const struct http_request http = {.query = query};
+    const int err =
+        read_request_parse(kind, params->value[0], params->count > 1 ? params->value[1] : "",
+                           lookup, (void *)&http, &read->request, msg);
 
-    int err = read_request_parse(kind, params->value[0], params->count > 1 ? params->value[1] : "",
-                                 lookup, (void *)http, &read->request, &msg);
+    return err != 0 ? err : check_parameters(&http, kind, msg);
+}
+
+static void refuse(struct http_exchange *exchange, int err, const struct tg_errmsg *msg)
+{
+    access_entry_fail(http_exchange_access(exchange), tg_cause(err, msg));
+    api_respond_error(exchange, err, msg->text[0] != 0 ? msg->text : tg_strerror(err));
+}
+
+/* Takes over the read, for which parse() has returned `err`. */
+static void start(const struct read_call *call, struct http_read *read,
+                  const struct http_params *params, int err, struct tg_errmsg *msg)
+{
+    struct http_exchange *exchange = call->exchange;
+
     if (err == 0)
-        err = check_parameters(http, kind, &msg);
-    if (err == 0)
-        err = check_quarantine(&read->request, params->user, &msg);
+        err = check_quarantine(&read->request, params->user, msg);
     if (err != 0) {
-        access_entry_fail(http_exchange_access(exchange), tg_cause(err, &msg));
-        api_respond_error(exchange, err, msg.text[0] != 0 ? msg.text : tg_strerror(err));
+        refuse(exchange, err, msg);
         free_read(read);
         return;
     }
@@ -225,16 +250,16 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
         snprintf(name, sizeof name, "(id:%" PRIu64 ")", (uint64_t)read->request.by_id.table);
         access_entry_add_table(http_exchange_access(exchange), read->request.db, name);
     }
-    read->stream = read_stream_open(loop, exchange);
+    read->stream = read_stream_open(call->loop, exchange);
     if (read->request.where.root != NULL)
         read->request.now_us = clock_wall_us(clock_system());
-    const bool is_feed = kind == READ_CHANGES || kind == READ_DB_CHANGES;
-    read->guard = is_feed ? guard : NULL;
-    read_stream_record(read->stream, is_feed ? NULL : history);
+    const bool is_feed = call->kind == READ_CHANGES || call->kind == READ_DB_CHANGES;
+    read->guard = is_feed ? call->guard : NULL;
+    read_stream_record(read->stream, is_feed ? NULL : call->history);
     memcpy(read->user, params->user, sizeof read->user);
     memcpy(read->request.by_id.user, params->user, sizeof read->user);
     memcpy(read->request.precommit.user, params->user, sizeof read->user);
-    read_stream_list(read->stream, guard_processes(guard), read->user, read->request.db,
+    read_stream_list(read->stream, guard_processes(call->guard), read->user, read->request.db,
                      api_respond_error);
     struct read_sink sink = {.describe = set_headers,
                              .write = write_chunk,
@@ -243,7 +268,165 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
                              .user = fair_share_user(read->user),
                              .user_name = read->user,
                              .data = read};
-    read_stream_on_stop(read->stream, on_stop, service);
-    struct read_work *work = read_start(service, &read->request, &sink, on_done);
+    read_stream_on_stop(read->stream, on_stop, call->service);
+    struct read_work *work = read_start(call->service, &read->request, &sink, on_done);
     read_stream_on_blocked(read->stream, on_blocked, work);
+}
+
+/* ---- Parameters in a body ---- */
+
+/* A worker parses them, because a condition may have megabytes. */
+struct form {
+    struct read_call call; /* without an exchange, once that has closed */
+    struct http_params params;
+    struct buf query;  /* that of the URL, '&', and the body */
+    size_t body_bytes; /* received, even if not kept */
+    struct thread_pool_item work;
+    struct loop_call parsed;
+    struct http_read *read; /* not NULL while it is being parsed */
+    int err;
+    struct tg_errmsg msg;
+};
+
+static void free_form(struct form *form)
+{
+    if (form->read != NULL)
+        free_read(form->read);
+    buf_close(&form->query);
+    free(form);
+}
+
+static void on_form_closed(void *data)
+{
+    struct form *form = data;
+
+    form->call.exchange = NULL;
+    if (form->read == NULL)
+        free_form(form);
+}
+
+static void on_form_parsed(struct loop_call *parsed)
+{
+    struct form *form = parsed->data;
+
+    if (form->call.exchange != NULL) {
+        http_exchange_on_close(form->call.exchange, NULL, NULL);
+        http_exchange_hold(form->call.exchange, 0);
+        start(&form->call, form->read, &form->params, form->err, &form->msg);
+        form->read = NULL;
+    }
+    free_form(form);
+}
+
+static void parse_form(void *data)
+{
+    struct form *form = data;
+
+    form->err = parse(form->read, form->call.kind, &form->params, (const char *)form->query.data,
+                      &form->msg);
+    memory_account_explain(form->read->account, form->err, &form->msg);
+    loop_post(form->call.loop, &form->parsed);
+}
+
+static void refuse_large_form(struct http_exchange *exchange)
+{
+    struct tg_errmsg msg;
+
+    refuse(exchange,
+           tg_fail(&msg, TG_TOO_LARGE,
+                   "the parameters of the read are larger than %d MiB; split the read",
+                   READ_FORM_BYTES_MAX >> 20),
+           &msg);
+}
+
+static void on_form_body(void *data, const uint8_t *bytes, size_t len)
+{
+    struct form *form = data;
+
+    form->body_bytes += len;
+    if (form->body_bytes <= READ_FORM_BYTES_MAX)
+        http_exchange_keep_body(form->call.exchange, &form->query, bytes, len);
+    else
+        refuse_large_form(form->call.exchange);
+}
+
+static int submit_form(struct form *form)
+{
+    const uint64_t user = fair_share_user(form->params.user);
+    const char *query = buf_cstr(&form->query);
+
+    if (query == NULL)
+        return TG_NOMEM;
+    if (strlen(query) != form->query.len)
+        return tg_fail(&form->msg, TG_INVALID,
+                       "the body has a NUL byte; send the parameters as a form, as in a URL");
+    form->read = tg_must_calloc(1, sizeof *form->read);
+    form->read->account = read_service_open_account(form->call.service, user);
+    form->parsed = (struct loop_call){.run = on_form_parsed, .data = form};
+    form->work = (struct thread_pool_item){
+        .run = parse_form,
+        .data = form,
+        .user = user,
+        .account = form->read->account,
+        .activity = activity_of_user(ACTIVITY_READ, form->params.user, form->params.value[0],
+                                     form->params.value[1])};
+    int err = quarantine_admit(&form->work.activity, &form->msg);
+    if (err == 0 && (err = read_service_submit(form->call.service, &form->work)) == TG_BUSY)
+        tg_fail(&form->msg, err, "too many reads are waiting; retry later");
+    if (err != 0) {
+        free_read(form->read);
+        form->read = NULL;
+    }
+    return err;
+}
+
+static void on_form_end(void *data)
+{
+    struct form *form = data;
+    const int err = submit_form(form);
+
+    if (err != 0)
+        refuse(form->call.exchange, err, &form->msg);
+}
+
+static void on_form_abort(void *data, int err, const char *reason)
+{
+    (void)data;
+    (void)err;
+    (void)reason;
+}
+
+static void receive_form(const struct read_call *call, const struct http_params *params)
+{
+    const struct http_request *http = http_exchange_request(call->exchange);
+
+    if (http->content_length > READ_FORM_BYTES_MAX) {
+        refuse_large_form(call->exchange);
+        return;
+    }
+    struct form *form = tg_must_calloc(1, sizeof *form);
+    form->call = *call;
+    form->params = *params;
+    buf_printf(&form->query, "%s&", http->query);
+    http_exchange_on_close(call->exchange, on_form_closed, form);
+    http_exchange_read_body(
+        call->exchange, &(struct http_body_sink){on_form_body, on_form_end, on_form_abort, form});
+}
+
+void api_read(struct loop *loop, struct read_service *service, struct guard *guard,
+              struct load_history *history, enum read_kind kind, struct http_exchange *exchange,
+              const struct http_params *params)
+{
+    const struct read_call call = {loop, service, guard, history, kind, exchange};
+    const struct http_request *http = http_exchange_request(exchange);
+
+    if (strcmp(http->method, "POST") == 0) {
+        receive_form(&call, params);
+        return;
+    }
+    struct http_read *read = tg_must_malloc(sizeof *read);
+    struct tg_errmsg msg = {0};
+
+    read->account = NULL;
+    start(&call, read, params, parse(read, kind, params, http->query, &msg), &msg);
 }

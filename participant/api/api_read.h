@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET _scan, _get, _range, _changes and _history.
+/* _scan, _get, _range, _changes and _history. A POST has further parameters in its body, as a form.
  *
  * A result larger than READ_CHUNK_BYTES is streamed. If the read then fails, the connection is
  * aborted, so that the client cannot mistake a partial result for a complete one. */

@@ -310,6 +310,17 @@ void read_withdraw(struct read_service *service, const atomic_bool *stop)
         finish(item->data, TG_CANCELED, TG_ERRMSG(""));
 }
 
+int read_service_submit(struct read_service *service, struct thread_pool_item *item)
+{
+    return thread_pool_submit(service->main_pool, item);
+}
+
+struct memory_account *read_service_open_account(const struct read_service *service, uint64_t user)
+{
+    return memory_account_open(
+        &(struct memory_account_options){.budget = service->context.memory, .user = user});
+}
+
 bool read_work_set_blocked(struct read_work *work, bool blocked)
 {
     TG_CHECK(!work->express && !loop_is_current_thread(work->service->loop));

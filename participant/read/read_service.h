@@ -15,6 +15,7 @@ enum { READ_QUEUE_MAX = 4096 /* reads waiting for a thread; more fail with TG_BU
 
 struct read_service;
 struct read_work;
+struct thread_pool_item;
 
 /* Called once with the sink's data, on the loop or a worker, never from within read_start(). On
  * success, rest is the end of the output; the callee may take its memory. msg may be empty. */
@@ -32,6 +33,11 @@ void read_service_close(struct read_service *service);
 /* Copies sink and borrows request. The result is valid until done is called. Loop only. */
 struct read_work *read_start(struct read_service *service, const struct read_request *request,
                              const struct read_sink *sink, read_done *done);
+
+/* Runs work that prepares a read on a thread for reads. Errors are those of thread_pool_submit. Loop only. */
+int read_service_submit(struct read_service *service, struct thread_pool_item *item);
+/* Opens an account in the memory for reads. The caller closes it. */
+struct memory_account *read_service_open_account(const struct read_service *service, uint64_t user);
 
 /* If the read with this stop flag waits for a thread, ends it now. Loop only. */
 void read_withdraw(struct read_service *service, const atomic_bool *stop);

@@ -13,7 +13,7 @@ def test_wrong_method(cluster):
             ("GET", "/api/d/t/_load", "POST"),
             ("POST", "/api/d/_stream_load_2pc", "PUT"),
             ("GET", "/api/d/_stream_load_2pc", "PUT"),
-            ("POST", "/api/d/t/_scan", "GET, HEAD"),
+            ("POST", "/api/d/t/_check", "GET, HEAD"),
             ("DELETE", "/", "GET, HEAD"),
         )
     ]

@@ -283,12 +283,17 @@ static const struct http_route routes[] = {
      NEED_ANY | VERSIONED | DORIS},
     {"GET", "/api/{db}/{table}/_count", get_count, HTTP_ANY_BODY, PRIV_SELECT | DORIS},
     {"GET", "/api/{db}/{table}/_scan", get_read, HTTP_NO_BODY, PRIV_SELECT},
+    {"POST", "/api/{db}/{table}/_scan", get_read, HTTP_ANY_BODY, PRIV_SELECT},
     {"GET", "/api/{db}/{table}/_check", get_read, HTTP_NO_BODY, PRIV_LOAD},
     {"GET", "/api/{db}/{table}/_get", get_read, HTTP_NO_BODY, PRIV_SELECT},
+    {"POST", "/api/{db}/{table}/_get", get_read, HTTP_ANY_BODY, PRIV_SELECT},
     {"GET", "/api/{db}/{table}/_range", get_read, HTTP_NO_BODY, PRIV_SELECT},
+    {"POST", "/api/{db}/{table}/_range", get_read, HTTP_ANY_BODY, PRIV_SELECT},
     {"GET", "/api/{db}/{table}/_changes", get_read, HTTP_NO_BODY, PRIV_SELECT},
+    {"POST", "/api/{db}/{table}/_changes", get_read, HTTP_ANY_BODY, PRIV_SELECT},
     {"GET", "/api/{db}/_changes", get_read, HTTP_NO_BODY, PRIV_SELECT},
     {"GET", "/api/{db}/{table}/_history", get_read, HTTP_NO_BODY, PRIV_SELECT},
+    {"POST", "/api/{db}/{table}/_history", get_read, HTTP_ANY_BODY, PRIV_SELECT},
     /* Flink skips its ALTER TABLE unless this succeeds, so it does for any column of an existing table.
      * The statement reports what cannot be done. */
     {"GET", "/api/enable_light_schema_change/{db}/{table}", get_schema, HTTP_ANY_BODY,
