@@ -6,7 +6,10 @@
 #include "common/base/clock.h"
 #include "common/base/secret.h"
 #include "common/base/time_text.h"
+#include "common/base/whole_file.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -81,10 +84,44 @@ static const char *absolute_time(const char *text, size_t flag_index)
     return times[flag_index];
 }
 
+/* Replaces "@FILE" by the text of the file. It lasts as long as argv. */
+static int read_sql(const struct cli_usage *usage, const struct cli_flag *flag, const char **value)
+{
+    enum { SQL_FILE_BYTES_MAX = 16 * 1024 * 1024 };
+    static struct buf texts[STRING_LIST_MAX + CLI_FLAGS_MAX];
+    static size_t count;
+    const char *path = *value + 1;
+
+    if (count == sizeof texts / sizeof texts[0])
+        return cli_usage_error(usage, "--%s is given too often", flag->name);
+    struct buf *text = &texts[count++];
+    const int err = whole_file_read(open(path, O_RDONLY | O_CLOEXEC), SQL_FILE_BYTES_MAX, text);
+    const char *problem = err == EFBIG ? "it is larger than 16 MiB"
+                          : err != 0   ? strerror(err)
+                                       : NULL;
+
+    if (problem == NULL) {
+        TG_CHECK_MEMORY((*value = buf_cstr(text)) != NULL);
+        if (strlen(*value) != text->len)
+            problem = "it contains a NUL byte; convert it to UTF-8";
+        else if (strncmp(*value, "\xEF\xBB\xBF", 3) == 0) /* a byte order mark */
+            *value += 3;
+    }
+    return problem == NULL ? CLI_OK
+                           : cli_usage_error(usage, "could not read \"%s\" for --%s: %s", path,
+                                             flag->name, problem);
+}
+
 static int set(const struct cli_usage *usage, const struct cli_flag *flag, const char *value)
 {
     struct string_list *list = flag->into;
 
+    if ((flag->kind == CLI_SQL || flag->kind == CLI_SQL_LIST) && value[0] == '@') {
+        const int rc = read_sql(usage, flag, &value);
+
+        if (rc != CLI_OK)
+            return rc;
+    }
     switch (flag->kind) {
     case CLI_TEXT:
     case CLI_TIME:
@@ -97,6 +134,7 @@ static int set(const struct cli_usage *usage, const struct cli_flag *flag, const
             flag->kind == CLI_TIME ? absolute_time(value, (size_t)(flag - usage->flags)) : value;
         return CLI_OK;
     case CLI_ANY_TEXT:
+    case CLI_SQL:
         *(const char **)flag->into = value;
         return CLI_OK;
     case CLI_SECRET:
@@ -115,6 +153,7 @@ static int set(const struct cli_usage *usage, const struct cli_flag *flag, const
         return CLI_OK;
     }
     case CLI_LIST:
+    case CLI_SQL_LIST:
         if (list->count == STRING_LIST_MAX)
             return cli_usage_error(usage, "--%s is given more than %d times", flag->name,
                                    STRING_LIST_MAX);
@@ -169,7 +208,7 @@ static int parse_flag(const struct cli_usage *usage, int argc, char **argv, int 
     const char **earlier = &given[flag - usage->flags];
     if (*earlier != NULL && value != NULL && strcmp(*earlier, value) != 0)
         return cli_usage_error(usage, "--%s is given twice with different values", flag->name);
-    if (flag->kind != CLI_LIST && flag->kind != CLI_SECRET)
+    if (flag->kind != CLI_LIST && flag->kind != CLI_SQL_LIST && flag->kind != CLI_SECRET)
         *earlier = value;
     return set(usage, flag, value);
 }

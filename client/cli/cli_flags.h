@@ -16,7 +16,11 @@ enum cli_flag_kind {
     CLI_SECRET,   /* char[max]; the value is overwritten in argv */
     CLI_UINT,     /* uint64_t *, up to max */
     CLI_BOOL,     /* bool *, takes no value */
-    CLI_LIST      /* struct string_list *, may be repeated */
+    CLI_LIST,     /* struct string_list *, may be repeated */
+    /* Like CLI_ANY_TEXT and CLI_LIST, but "@FILE" stands for that file's text. Linux limits an argument
+     * to 128 KiB. */
+    CLI_SQL,
+    CLI_SQL_LIST
 };
 
 enum { CLI_ARGS_MAX = 1025 /* a table and the loads of one transaction */, CLI_FLAG_NAME_MAX = 64 };

@@ -559,8 +559,9 @@ int cli_load(int argc, char **argv)
         {"overwrite", 0, CLI_BOOL, &f.overwrite, 0, NULL,
          "replace the table, or --partitions; '*' means those that get rows"},
         CLI_CONDITION_TABLE(f.condition),
-        {"check", 0, CLI_LIST, &o->checks, 0, "QUERY",
-         "commit only if this SELECT, which sees the load, returns no row; may be repeated"},
+        {"check", 0, CLI_SQL_LIST, &o->checks, 0, "QUERY",
+         "commit only if this SELECT or @FILE, which sees the load, returns no row; may be "
+         "repeated"},
         {"if-unchanged", 0, CLI_BOOL, &o->if_unchanged, 0, NULL,
          "with --check: fail if the table changes between the checks and the commit"},
         {"parallel", 'j', CLI_UINT, &o->parallel, UPLOAD_THREADS_MAX, "N",

@@ -39,7 +39,7 @@ struct read_flags {
     CLI_CONNECT_TABLE((read).connect),                                                    \
     {"table", 't', CLI_TEXT, &(read).table, 0, "NAME", "with --db, instead of DB.TABLE"}, \
     {"columns", 'c', CLI_TEXT, &(read).columns, 0, "A,B", "only these columns"},          \
-    {"where", 0, CLI_ANY_TEXT, &(read).where, 0, "CONDITION", "only rows that match"},    \
+    {"where", 0, CLI_SQL, &(read).where, 0, "CONDITION", "only rows that match; or @FILE"},\
     {"timezone", 0, CLI_TEXT, &(read).zone, 0, "ZONE", "time zone (default: as in loads)"},     \
     {"partitions", 0, CLI_TEXT, &(read).partitions, 0, "P,Q", "only these partitions"},   \
     {"limit", 'n', CLI_TEXT, &(read).limit, 0, "N", "maximum number of rows"},            \
