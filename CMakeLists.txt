@@ -57,6 +57,7 @@ tidegate_module(formats/arrow   USES common/types FOREIGN dep_nanoarrow)
 tidegate_module(formats/text    USES sql/expr common/proto FOREIGN dep_zlib dep_zstd dep_archive)
 tidegate_module(formats/parquet USES formats/text)
 tidegate_module(formats/convert USES formats/text formats/arrow)
+tidegate_module(formats/result  USES formats/arrow sql/select)
 tidegate_module(formats/iceberg USES common/catalog)
 
 # ---- coordinator --------------------------------------------------------------------------------
@@ -87,7 +88,7 @@ tidegate_module(coordinator/serve/ops       USES sql/parser coordinator/leader/r
                                             sql/select)
 tidegate_module(coordinator/serve/rpc       USES coordinator/leader/membership
                                             coordinator/serve/ops)
-tidegate_module(coordinator/serve/statement USES coordinator/serve/rpc sql/select)
+tidegate_module(coordinator/serve/statement USES coordinator/serve/rpc formats/result)
 tidegate_module(coordinator/serve/console   USES common/http)
 tidegate_module(coordinator/serve/api       USES coordinator/serve/statement
                                             coordinator/serve/console)
@@ -122,7 +123,7 @@ tidegate_module(participant/ingest      USES formats/convert participant/storage
 tidegate_module(participant/task        USES participant/ingest)
 tidegate_module(participant/task/kafka  USES participant/task common/s3 FOREIGN dep_rdkafka)
 tidegate_module(participant/task/object USES participant/task common/s3)
-tidegate_module(participant/read        USES formats/arrow formats/parquet participant/storage/index
+tidegate_module(participant/read        USES formats/result formats/parquet participant/storage/index
                                         participant/link)
 tidegate_module(participant/sql         USES common/operation sql/select participant/ingest
                                         participant/read)

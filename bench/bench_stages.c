@@ -14,9 +14,9 @@
 #include "common/base/log.h"
 #include "formats/convert/error_log.h"
 #include "formats/convert/json_parser.h"
+#include "formats/result/result_writer.h"
 #include "formats/text/csv_splitter.h"
 #include "participant/ingest/tablet_router.h"
-#include "participant/read/result_writer.h"
 
 enum stage { COPY, SPLIT, CONVERT, ROUTE, FINISH, STAGES };
 static const char *const stage_names[STAGES] = {"copy", "split", "convert", "route_sort_encode",

@@ -31,8 +31,11 @@ enum {
 };
 
 enum sql_encoding {
-    SQL_ROWS_JSON, /* each row is a comma and a JSON array */
-    SQL_ROWS_MYSQL /* each row is a u32le length and the payload of a text protocol row */
+    SQL_ROWS_JSON,  /* each row is a comma and a JSON array */
+    SQL_ROWS_MYSQL, /* each row is a u32le length and the payload of a text protocol row */
+    /* Only participants that support feature level 6 know these. */
+    SQL_ROWS_ARROW, /* together, the payloads are an IPC stream; each has whole messages */
+    SQL_ROWS_CSV    /* whole lines, of which the first has the names */
 };
 
 /* The value of @@name. A name such as "user()" gives the value of that function instead. */
@@ -87,7 +90,7 @@ static inline bool sql_txn_is_lost_after(int err)
     F(CHARS(NAME_BYTES), user)                                                                      \
     F(CHARS(NAME_BYTES), time_zone) /* "" unless the client chose one */                            \
     F(UINT(uint64_t), select_limit) /* of a SELECT without LIMIT; 0 for none */                     \
-    F(RANGE(enum sql_encoding, 0, SQL_ROWS_MYSQL), encoding)                                        \
+    F(RANGE(enum sql_encoding, 0, SQL_ROWS_CSV), encoding)                                          \
     F(LIST(RECORD(sql_variable), variable_count, SQL_VARIABLES_MAX), variables)                     \
     F(ADDED(CHARS(NAME_BYTES)), cluster_zone) /* as in struct table_zones */                        \
     F(ADDED(BOOL), describes) /* a SELECT returns its columns, and reads no rows */                 \

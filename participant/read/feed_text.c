@@ -4,13 +4,14 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/catalog/partition_key.h"
 #include "common/catalog/rowset.h"
 
-/* One row of the feed. The fields that do not apply are zero. */
+/* Consecutive rows of the feed that differ only in their columns. The fields that do not apply are zero. */
 struct change {
     const struct read_point_version *version;
     const char *op;
@@ -19,7 +20,7 @@ struct change {
     struct slice partition, values;
     const char *new_name;
     const struct vector *columns; /* NULL for an event */
-    uint32_t row;
+    uint32_t row, rows;
 };
 
 static const struct type_node NAMES[] = {{.type.kind = TYPE_ARRAY, .size = 2},
@@ -116,25 +117,59 @@ static void write_line(struct feed_text *t, const struct change *c)
     }
     buf_append_u8(&t->prefix, ',');
     const char *prefix = buf_cstr(&t->prefix);
-    if (prefix != NULL)
-        result_writer_row(&t->writer, c->columns, c->row, &(struct result_prefix){prefix, prefix},
-                          t->out);
+    for (uint32_t row = c->row, end = row + c->rows; prefix != NULL && row < end;)
+        row += result_writer_rows(&t->writer, c->columns, row, end,
+                                  &(struct result_prefix){prefix, prefix}, t->out);
+}
+
+/* Appends a value `rows` times. An empty one is NULL. */
+static int repeat(struct vector *to, struct slice value, uint32_t rows)
+{
+    int err = vector_reserve(to, rows, to->width > 0 ? 0 : rows * value.len);
+
+    if (err != 0 || (value.len == 0 && (err = vector_use_nulls(to)) != 0))
+        return err;
+    if (to->has_nulls)
+        memset(to->nulls + to->rows, value.len == 0, rows);
+    uint8_t *first =
+        to->width > 0 ? to->fixed + (size_t)to->rows * to->width : to->bytes + to->bytes_len;
+    const size_t bytes = rows * value.len;
+
+    if (value.len > 0)
+        memcpy(first, value.data, value.len);
+    else
+        memset(first, 0, (size_t)rows * to->width);
+    for (size_t done = value.len; done < bytes; done *= 2)
+        memcpy(first + done, first, MIN(done, bytes - done));
+    if (to->width == 0) {
+        uint32_t *ends = to->ends + to->rows, end = (uint32_t)to->bytes_len;
+
+        for (uint32_t i = 0; i < rows; i++)
+            ends[i] = end += (uint32_t)value.len;
+        to->bytes_len = end;
+    }
+    to->rows += rows;
+    return 0;
 }
 
 static void write_arrow(struct feed_text *t, const struct change *c)
 {
-    const struct slice texts[] = {slice_str(c->op), slice_str(c->action != NULL ? c->action : ""),
-                                  c->omitted, c->partition, c->values};
+    const struct slice metadata[ARROW_METADATA_COUNT] = {
+        slice_of(&c->version->version, sizeof c->version->version),
+        slice_of(&c->version->time_us, sizeof c->version->time_us),
+        slice_str(c->op),
+        slice_str(c->action != NULL ? c->action : ""),
+        c->omitted,
+        c->partition,
+        c->values};
+    const uint32_t rows = c->columns != NULL ? c->rows : 1;
     struct vector *to = t->arrow.pending;
-    int err = vector_append_fixed(to++, &c->version->version);
+    int err = 0;
 
-    if (err == 0)
-        err = vector_append_fixed(to++, &c->version->time_us);
-    for (size_t i = 0; err == 0 && i < sizeof texts / sizeof texts[0]; i++, to++)
-        err = texts[i].len > 0 ? vector_append_bytes(to, texts[i].data, texts[i].len)
-                               : vector_append_null(to);
+    for (size_t i = 0; err == 0 && i < ARROW_METADATA_COUNT; i++, to++)
+        err = repeat(to, metadata[i], rows);
     for (uint32_t i = 0; err == 0 && i < t->terms->output_count; i++, to++)
-        err = c->columns != NULL ? vector_append_row(to, &c->columns[i], c->row)
+        err = c->columns != NULL ? vector_append_range(to, &c->columns[i], c->row, rows)
                                  : vector_append_null(to);
     if (err != 0)
         t->out->err = err;
@@ -238,16 +273,31 @@ static struct slice list_omitted(struct feed_text *t, struct slice rules)
     return buf_slice(&t->omitted);
 }
 
-void feed_text_loaded(struct feed_text *t, const struct read_point_version *v,
-                      const struct vector *columns, uint32_t row)
+static struct slice rules_at(const struct read_terms *terms, const struct vector *columns,
+                             uint32_t row)
+{
+    return terms->rules >= 0 && !vector_is_null(&columns[terms->rules], row)
+               ? vector_bytes(&columns[terms->rules], row)
+               : slice_of(NULL, 0);
+}
+
+static bool is_deleted(const struct read_terms *terms, const struct vector *columns, uint32_t row)
+{
+    return terms->delete_sign >= 0 && columns[terms->delete_sign].fixed[row] != 0;
+}
+
+uint32_t feed_text_loaded(struct feed_text *t, const struct read_point_version *v,
+                          const struct vector *columns, uint32_t row, uint32_t end)
 {
     const struct read_terms *terms = t->terms;
-    struct slice rules = {0};
+    const struct slice rules = rules_at(terms, columns, row);
+    const bool deleted = is_deleted(terms, columns, row);
     const char *op = "insert";
+    uint32_t alike = terms->rules < 0 && terms->delete_sign < 0 ? end : row + 1;
 
-    if (terms->rules >= 0 && !vector_is_null(&columns[terms->rules], row))
-        rules = vector_bytes(&columns[terms->rules], row);
-    bool deleted = terms->delete_sign >= 0 && columns[terms->delete_sign].fixed[row] != 0;
+    while (alike < end && is_deleted(terms, columns, alike) == deleted &&
+           slice_equal(rules_at(terms, columns, alike), rules))
+        alike++;
     bool partial =
         has_rule(t, rules, RULE_KEEP_SEQUENCE) || (!deleted && has_rule(t, rules, RULE_KEEP));
     if (t->point->schema.key_model == KEY_AGGREGATE)
@@ -256,17 +306,22 @@ void feed_text_loaded(struct feed_text *t, const struct read_point_version *v,
                  : "aggregate";
     else if (terms->delete_sign >= 0)
         op = deleted ? "delete" : partial ? "update" : "upsert";
-    struct change change = {.version = v, .op = op, .columns = columns, .row = row};
+    struct change change = {.version = v,
+                            .op = op,
+                            .columns = columns,
+                            .row = row,
+                            .rows = arrow_result_step(columns, terms->output_count, row, alike)};
     if (partial)
         change.omitted = list_omitted(t, rules);
     write_change(t, &change);
+    return change.rows;
 }
 
 void feed_text_image(struct feed_text *t, const struct read_point_version *v, const char *op,
                      const char *action, const struct vector *columns, uint32_t row)
 {
     struct change change = {
-        .version = v, .op = op, .action = action, .columns = columns, .row = row};
+        .version = v, .op = op, .action = action, .columns = columns, .row = row, .rows = 1};
 
     write_change(t, &change);
 }

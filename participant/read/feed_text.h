@@ -3,7 +3,7 @@
 #ifndef TG_PARTICIPANT_READ_FEED_TEXT_H
 #define TG_PARTICIPANT_READ_FEED_TEXT_H
 
-#include "participant/read/arrow_result.h"
+#include "formats/result/arrow_result.h"
 #include "participant/read/read_request.h"
 
 struct feed_text {
@@ -23,9 +23,10 @@ int feed_text_open(struct feed_text *text, enum result_format format);
 /* Ends the output of a table's feed that has succeeded. */
 void feed_text_finish(struct feed_text *text);
 void feed_text_close(struct feed_text *text);
-/* A row of the changelog, with the columns of text->terms. */
-void feed_text_loaded(struct feed_text *text, const struct read_point_version *version,
-                      const struct vector *columns, uint32_t row);
+/* Writes the first few of rows [row, end) of the changelog, which have the columns of text->terms. Returns how
+ * many: at least one. */
+uint32_t feed_text_loaded(struct feed_text *text, const struct read_point_version *version,
+                          const struct vector *columns, uint32_t row, uint32_t end);
 /* A row of a difference, which starts with the output columns. action may be NULL. */
 void feed_text_image(struct feed_text *text, const struct read_point_version *version,
                      const char *op, const char *action, const struct vector *columns,

@@ -10,7 +10,7 @@
 #include "common/base/json.h"
 #include "common/base/knob.h"
 #include "common/base/memory_account.h"
-#include "participant/read/arrow_result.h"
+#include "formats/result/arrow_result.h"
 #include "participant/read/erased_values.h"
 #include "participant/read/key_count.h"
 #include "participant/read/parallel_read.h"

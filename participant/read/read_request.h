@@ -11,8 +11,8 @@
 #include "common/proto/msg_read.h"
 #include "common/types/ids.h"
 #include "common/types/time_zone.h"
+#include "formats/result/result_writer.h"
 #include "participant/read/feed_token.h"
-#include "participant/read/result_writer.h"
 #include "sql/expr/sql_parse.h"
 
 /* Once parsed, READ_CHECK is a form of READ_SCAN, and the last two are forms of READ_CHANGES. */

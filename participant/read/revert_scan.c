@@ -26,7 +26,7 @@
 #include "common/base/knob.h"
 #include "common/base/search.h"
 #include "common/catalog/rowset.h"
-#include "participant/read/result_writer.h"
+#include "formats/result/result_writer.h"
 #include "participant/storage/block/rowset_block.h"
 #include "participant/storage/rowset/apply_row.h"
 

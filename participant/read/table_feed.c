@@ -15,6 +15,7 @@
 enum {
     STOP = 1, /* ends a read from its callback, without an error */
     SMALL_READ_ROWS = 65536,
+    RUN_ROWS = 2048, /* that are written at once */
     LOOKAHEAD_ROWS = 1024,
     LOOKAHEAD_VERSIONS = 32
 };
@@ -173,9 +174,32 @@ static int find_written(struct table_feed *f)
 
 /* ---- Loaded rows ---- */
 
-static int write_loaded_row(struct table_feed *f, const struct vector *columns, uint32_t row,
-                            version_t version)
+/* The end of the rows from `row` on that have its version, are selected, and fit into the page. */
+static uint32_t end_of_run(const struct table_feed *f, const struct vector *versions, uint32_t row,
+                           uint32_t rows)
 {
+    const struct feed_page *page = f->page;
+    const uint64_t room = page->limit > 0 && !page->full ? page->limit - page->rows : RUN_ROWS;
+    const uint32_t last = row + (uint32_t)MIN(rows - row, MIN(room, RUN_ROWS));
+    uint32_t end = row + 1;
+
+    while (end < last && version_at(versions, end) == f->version->version &&
+           (f->loaded.filter == NULL || read_filter_selects(f->loaded.filter, end) > 0))
+        end++;
+    return end;
+}
+
+/* Rows that are known to belong together, so that none is examined twice. */
+struct row_run {
+    uint32_t begin, end;
+};
+
+/* Writes or skips at least one row, and advances `run`. */
+static int write_loaded_run(struct table_feed *f, const struct vector *columns,
+                            const struct vector *versions, uint32_t rows, struct row_run *run)
+{
+    const uint32_t row = run->begin++;
+    const version_t version = version_at(versions, row);
     const struct read_point_version *last = &f->point->versions[f->point->version_count - 1];
 
     for (; f->version < last && f->version->version < version; f->version++)
@@ -191,8 +215,13 @@ static int write_loaded_row(struct table_feed *f, const struct vector *columns, 
     int err = feed_page_flush(f->page);
     if (err != 0)
         return err;
-    feed_text_loaded(&f->text, f->version, columns, row);
-    if (!feed_page_count(f->page, 1))
+    if (run->end <= row)
+        run->end = end_of_run(f, versions, row, rows);
+    const uint32_t written = feed_text_loaded(&f->text, f->version, columns, row, run->end);
+
+    run->begin = row + written;
+    f->ordinal += written - 1;
+    if (!feed_page_count(f->page, written))
         return 0;
     end_page(f, (struct feed_token){.kind = TOKEN_ROWS, .after = version - 1, .skip = f->ordinal});
     return f->request->of_database ? 0 : STOP;
@@ -208,8 +237,8 @@ static int write_loaded_rows(void *data, const struct vector *columns,
     f->stats.rows_skipped = 0;
     if (err == 0)
         err = read_filter_run(f->loaded.filter, columns, rows);
-    for (uint32_t row = 0; row < rows && err == 0; row++)
-        err = write_loaded_row(f, columns, row, version_at(versions, row));
+    for (struct row_run run = {0}; run.begin < rows && err == 0;)
+        err = write_loaded_run(f, columns, versions, rows, &run);
     return err;
 }
 

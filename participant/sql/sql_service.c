@@ -10,13 +10,13 @@
 #include "common/base/fair_share.h"
 #include "common/base/machine.h"
 #include "common/base/metrics.h"
+#include "formats/result/sql_result.h"
 #include "participant/ingest/load_history.h"
 #include "participant/sql/revert_call.h"
 #include "participant/sql/sql_cursor.h"
 #include "participant/sql/sql_reads.h"
 #include "participant/sql/sql_txn.h"
 #include "participant/sql/sql_write.h"
-#include "sql/select/result_encoder.h"
 
 enum { WAITING_THREADS_MAX = 128 };
 
@@ -37,7 +37,7 @@ struct rpc_cursor {
     struct sql_txn *txn;      /* if it writes or commits within one */
     struct sql_txn *read_txn; /* if it reads within one */
     /* The worker's, except while it waits and after it has finished. */
-    struct result_encoder encoder;
+    struct sql_result result;
     struct msg_sql_reply last;
     struct access_entry access;
     bool is_query;
@@ -108,20 +108,20 @@ static bool send_output(struct sql_cursor *base, bool is_last)
     if (!is_last && c->wanted_file != NULL)
         return take_input(c);
     if (is_last && c->base.work.ctx.err != 0)
-        buf_close(&c->encoder.rows); /* the client may never ask for the error */
+        buf_close(&c->result.encoder.rows); /* the client may never ask for the error */
     if (c->fetch == NULL)
         return false;
     reply.done = is_last;
     if (!c->has_sent_columns) {
-        reply.columns = c->encoder.columns;
-        reply.column_count = c->encoder.column_count;
+        reply.columns = c->result.encoder.columns;
+        reply.column_count = c->result.encoder.column_count;
         c->has_sent_columns = true;
     }
     reply.err = c->base.work.ctx.err;
     reply.cause = tg_cause(reply.err, &c->base.work.ctx.msg);
     if (reply.err != 0)
         memcpy(reply.message, c->base.work.ctx.msg.text, sizeof reply.message);
-    respond(c, &reply, reply.err == 0 ? &c->encoder.rows : NULL);
+    respond(c, &reply, reply.err == 0 ? &c->result.encoder.rows : NULL);
     if (is_last)
         unlist(c);
     return true;
@@ -147,7 +147,7 @@ static void destroy(struct sql_cursor *base)
     sql_txn_detach(c->txn);
     sql_txn_detach_reader(c->read_txn);
     read_set_close(&base->work.reads);
-    result_encoder_close(&c->encoder);
+    sql_result_close(&c->result);
     buf_close(&c->input);
     msg_sql_open_close(&c->open);
     free(c);
@@ -216,13 +216,14 @@ static bool read_text(struct rpc_cursor *c, uint8_t **whole, struct slice *text)
 
 static void run_query(struct rpc_cursor *c, struct sql_statement *statement)
 {
-    const struct sql_output output = result_encoder_output(&c->encoder);
+    const struct sql_output output = sql_result_output(&c->result);
     struct sql_table tables[SQL_TABLES_MAX];
     struct sql_source_table descriptions[SQL_TABLES_MAX] = {{0}};
 
     if (sql_tables_open(&c->base.work, statement, tables, descriptions)) {
         sql_reads_report(&c->base.work, &c->last);
         sql_run_query(&c->base.work.ctx, statement, descriptions, &output);
+        sql_result_finish(&c->result);
     }
     for (uint32_t i = 0; i < statement->table_count; i++)
         sql_table_close(&tables[i]);
@@ -309,7 +310,7 @@ static int open_cursor(struct sql_service *service, struct slice header, struct 
 
     c->service = service;
     c->opened_us = clock_monotonic_us(service->node.loads->clock);
-    c->encoder =
+    c->result.encoder =
         (struct result_encoder){.ctx = &c->base.work.ctx, .flush = hand_over_chunk, .data = c};
     c->timer = loop_timer_open(service->node.loop, on_timer, c);
     int err = msg_sql_open_decode(header, &c->open);

@@ -10,7 +10,7 @@
 
 #include "common/base/endian.h"
 #include "formats/convert/arrow_rows.h"
-#include "participant/read/arrow_result.h"
+#include "formats/result/arrow_result.h"
 
 enum { TEXT_MAX = 500000 };
 

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "common/base/json.h"
-#include "participant/read/result_writer.h"
+#include "formats/result/result_writer.h"
 #include "tests/lib/sample_columns.h"
 
 static void append_text(struct vector *vector, const char *text)

@@ -2,7 +2,7 @@
 /* Formats a few rows at a time, column by column, so that the type is examined once for all of them.
  * Each row is written without bounds checks into space for its worst case; the rows are then moved
  * together. Every value is followed by a comma, and the last comma is replaced. */
-#include "participant/read/result_writer.h"
+#include "formats/result/result_writer.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The Arrow stream of a read. Rows that arrive a few at a time are combined, because a record batch
+/* The Arrow stream of a read or a query. Rows that arrive a few at a time are combined, because a record batch
  * costs its reader as much as hundreds of rows. Errors are sticky in `out`. No I/O. */
-#ifndef TG_PARTICIPANT_READ_ARROW_RESULT_H
-#define TG_PARTICIPANT_READ_ARROW_RESULT_H
+#ifndef TG_FORMATS_RESULT_ARROW_RESULT_H
+#define TG_FORMATS_RESULT_ARROW_RESULT_H
 
 #include "formats/arrow/arrow_writer.h"
 
@@ -20,6 +20,9 @@ int arrow_result_open(struct arrow_result *result, const struct result_column *c
 void arrow_result_close(struct arrow_result *result);
 void arrow_result_add(struct arrow_result *result, const struct vector *columns, uint32_t rows);
 void arrow_result_appended(struct arrow_result *result);
+/* How many of rows [begin, end) to append at once, so that a batch keeps its usual size. At least one. */
+uint32_t arrow_result_step(const struct vector *columns, uint32_t count, uint32_t begin,
+                           uint32_t end);
 /* Writes the pending rows and the end marker. Only for a read that has succeeded. */
 void arrow_result_finish(struct arrow_result *result);
 

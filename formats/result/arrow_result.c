@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Small batches are copied together, and large ones are split. With batches of a megabyte, a Python
  * client spends most of its time in page faults, because malloc returns each one to the kernel. */
-#include "participant/read/arrow_result.h"
+#include "formats/result/arrow_result.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -32,13 +32,26 @@ void arrow_result_close(struct arrow_result *r)
     *r = (struct arrow_result){0};
 }
 
-static size_t bytes_of(const struct vector *columns, uint32_t count)
+static size_t bytes_of(const struct vector *columns, uint32_t count, uint32_t begin, uint32_t rows)
 {
     size_t bytes = 0;
 
-    for (const struct vector *v = columns; v < columns + count; v++)
-        bytes += v->bytes_len + v->rows * (v->width > 0 ? v->width : sizeof *v->ends);
+    for (const struct vector *v = columns; rows > 0 && v < columns + count; v++) {
+        bytes += rows * (v->width > 0 ? v->width : sizeof *v->ends);
+        if (v->width == 0)
+            bytes += v->ends[begin + rows - 1] - (begin > 0 ? v->ends[begin - 1] : 0);
+    }
     return bytes;
+}
+
+uint32_t arrow_result_step(const struct vector *columns, uint32_t count, uint32_t begin,
+                           uint32_t end)
+{
+    uint32_t rows = end - begin;
+
+    while (rows > 1 && bytes_of(columns, count, begin, rows) > BATCH_BYTES_MAX)
+        rows = (rows + 1) / 2;
+    return rows;
 }
 
 static void write_pending(struct arrow_result *r)
@@ -50,13 +63,14 @@ static void write_pending(struct arrow_result *r)
 
 void arrow_result_appended(struct arrow_result *r)
 {
-    if (bytes_of(r->pending, r->column_count) >= BATCH_BYTES_MIN)
+    if (r->out->err == 0 &&
+        bytes_of(r->pending, r->column_count, 0, r->pending[0].rows) >= BATCH_BYTES_MIN)
         write_pending(r);
 }
 
 void arrow_result_add(struct arrow_result *r, const struct vector *columns, uint32_t rows)
 {
-    size_t bytes = bytes_of(columns, r->column_count);
+    size_t bytes = bytes_of(columns, r->column_count, 0, rows);
 
     if (bytes >= BATCH_BYTES_MIN) {
         uint32_t step = (uint32_t)howmany(rows, howmany(bytes, BATCH_BYTES_MAX));

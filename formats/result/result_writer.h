@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Formats rows as CSV or JSON Lines. */
-#ifndef TG_PARTICIPANT_READ_RESULT_WRITER_H
-#define TG_PARTICIPANT_READ_RESULT_WRITER_H
+#ifndef TG_FORMATS_RESULT_RESULT_WRITER_H
+#define TG_FORMATS_RESULT_RESULT_WRITER_H
 
 #include <stdint.h>
 
