@@ -29,9 +29,19 @@ refuse(struct load_pipeline *pipeline, const char *format, ...)
 
 int load_slips_check_request(struct load_pipeline *pipeline)
 {
+    const struct load_options *options = pipeline->options;
     const char *slip = pipeline->request->slip;
 
-    return slip != NULL ? refuse(pipeline, "%s", slip) : 0;
+    if (slip != NULL)
+        return refuse(pipeline, "%s", slip);
+    /* A job finds the source's key in its messages. */
+    if (options->is_debezium && options->sender == SENDER_HTTP && options->source_key == NULL)
+        return refuse(pipeline,
+                      "change events do not name the key of their source, and table %s would merge "
+                      "rows if its key had fewer columns; list the source's key columns in the "
+                      "header source_key",
+                      pipeline->request->table);
+    return 0;
 }
 
 /* ---- Offsets that move a row ---- */

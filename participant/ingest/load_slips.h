@@ -17,7 +17,7 @@ struct load_slips {
     struct path_watch paths;
 };
 
-/* Refuses a misspelled option. */
+/* Refuses a misspelled option, and change events without source_key. */
 int load_slips_check_request(struct load_pipeline *pipeline);
 /* Takes the next bytes of the input, after decompression. */
 void load_slips_note_input(struct load_slips *slips, struct slice input);

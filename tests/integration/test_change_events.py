@@ -27,6 +27,14 @@ def c():
         yield cluster
 
 
+@pytest.fixture(scope="module")
+def held():
+    """Below feature level 6, a load needs no source_key, and looks for rows that it would merge."""
+    with tide.Cluster(1, 1, ["hold_feature_level=true"]) as shared:
+        shared.sql("CREATE DATABASE d")
+        yield shared
+
+
 def lines(*documents):
     return "\n".join(json.dumps(document, separators=(",", ":")) for document in documents)
 
@@ -84,6 +92,7 @@ def test_plain_json_stores_no_unread_delete(c, model):
 
 
 ENVELOPE = {"envelope": "debezium", "max_filter_ratio": "1", "timezone": "+02:00"}
+EVENTS = ENVELOPE | {"source_key": "k"}  # for a Stream Load
 TEXT = {"type": "string"}
 NAMES = (f"t{n}" for n in itertools.count())
 
@@ -136,7 +145,7 @@ def test_operations(c, together):
     ]
     table = create(c)
     for body in [lines(*events)] if together else map(lines, events):
-        assert c.load_ok(table, body, ENVELOPE)["NumberChangedValues"] == 0
+        assert c.load_ok(table, body, EVENTS)["NumberChangedValues"] == 0
     assert rows_of(c, table) == [[0, "v0", 1], [1, None, 2], [4, "\\N", 3]]
 
 
@@ -150,18 +159,18 @@ def test_placeholder_needs_a_row(c):
     table, expected = create(c), []
     histories = ["".join(ops) for n in (1, 2, 3) for ops in itertools.product("cud", repeat=n)]
     cases = list(enumerate(itertools.product(["", "c", "cd"], histories)))
-    c.load_ok(table, lines(*(change(op, k) for k, (old, _) in cases for op in old)), ENVELOPE)
+    c.load_ok(table, lines(*(change(op, k) for k, (old, _) in cases for op in old)), EVENTS)
     accepted = []
     for k, (old, new) in cases:
         events = [change(op, k) for op in new]
         if new[-1] == "u" and not (old + new).rstrip("u").endswith("c"):
-            tide.assert_load_failed(c.load(table, lines(*events), ENVELOPE), f"key ({k}); copy")
+            tide.assert_load_failed(c.load(table, lines(*events), EVENTS), f"key ({k}); copy")
             new = ""
         else:
             accepted += events
         if (old + new).endswith(("c", "u")):
             expected.append([k, "v", 0])
-    c.load_ok(table, lines(*accepted), ENVELOPE)
+    c.load_ok(table, lines(*accepted), EVENTS)
     assert rows_of(c, table) == expected
 
 
@@ -174,8 +183,9 @@ def test_placeholder_needs_a_row(c):
         for h in ("ca1 rb2", "ua1 ub1", "ca0 da0 cb0 ca0 da0 cb0", "ca1 da2 cb3", "cb1 ca1 da1 cb1")
     ],
 )
-def test_table_with_fewer_key_columns_than_its_source(c, history, merges):
+def test_table_with_fewer_key_columns_than_its_source(held, history, merges):
     """An event is written as its operation, its value and its position."""
+    c = held
     for name in "lsn", "pos", "ts_ms":
         table = create(c)
         events = [
@@ -190,7 +200,9 @@ def test_table_with_fewer_key_columns_than_its_source(c, history, merges):
         assert rows_of(c, table)[0][1] == history[-2]
 
 
-def test_order_of_events_across_log_files(c):
+def test_order_of_events_across_log_files(held):
+    c = held
+
     def at(op, v, ts_ms, file, pos):
         source = {"ts_ms": ts_ms, "file": f"binlog.{file:06}", "pos": pos}
         return event(op, {"k": 7, "v": v}, {"k": 7}, None) | {"source": source}
@@ -211,10 +223,11 @@ def begin(c, label=None):
 def test_source_key_is_compared(c):
     c.sql("CREATE TABLE d.stated (k INT, n INT, v STRING, PRIMARY KEY (k, n))")
     body = lines(change("c", 1))
+    tide.assert_load_failed(c.load("stated", body, ENVELOPE), "in the header source_key")
     for key in "k", "k,k", "k,v", "k,n,v":
-        response = c.load("stated", body, ENVELOPE | {"source_key": key})
+        response = c.load("stated", body, EVENTS | {"source_key": key})
         tide.assert_load_failed(response, "is not the table's key")
-    c.load_ok("stated", body, ENVELOPE | {"source_key": "N,k"})
+    c.load_ok("stated", body, EVENTS | {"source_key": "N,k"})
 
 
 @pytest.mark.parametrize(
@@ -231,17 +244,17 @@ def test_source_key_is_compared(c):
 def test_row_is_deleted_after_the_lookup(c, other):
     def load():
         txn = begin(c)
-        headers = ENVELOPE | {"two_phase_commit": "true", "txn_id": txn}
+        headers = EVENTS | {"two_phase_commit": "true", "txn_id": txn}
         return c.load_ok(table, lines(change("u", 1), change("d", 3)), headers)["TxnId"]
 
     table = create(c)
     for k in 2, 1:
-        c.load_ok(table, lines(change("c", k)), ENVELOPE)
+        c.load_ok(table, lines(change("c", k)), EVENTS)
     txn = load()
     c.sql(f"UPDATE d.{table} SET v = 'no conflict'")
     c.commit(txn)
     txn = load()
-    c.sql(other % table) if other else c.load_ok(table, lines(change("d", 1)), ENVELOPE)
+    c.sql(other % table) if other else c.load_ok(table, lines(change("d", 1)), EVENTS)
     assert "may have deleted" in c.end_txn(txn, "commit")["msg"]
     assert 1 not in [row[0] for row in rows_of(c, table)]
 
@@ -249,8 +262,8 @@ def test_row_is_deleted_after_the_lookup(c, other):
 @pytest.mark.parametrize("first, second", ["du", "ud"])
 @pytest.mark.parametrize("is_explicit", [False, True])
 def test_conflict_fails_the_second_precommit(c, first, second, is_explicit):
-    c.load_ok(table := create(c), lines(change("c", 1)), ENVELOPE)
-    headers = ENVELOPE | {"two_phase_commit": "true"}
+    c.load_ok(table := create(c), lines(change("c", 1)), EVENTS)
+    headers = EVENTS | {"two_phase_commit": "true"}
     txn = c.load_ok(table, lines(change(first, 1, 5)), headers)["TxnId"]
     body, error = lines(change(second, 1, 6)), f"--db d --txn {txn})"
     if is_explicit:
@@ -260,7 +273,7 @@ def test_conflict_fails_the_second_precommit(c, first, second, is_explicit):
     else:
         tide.assert_load_failed(c.load(table, body, headers), error)
     if second == "d":
-        tide.assert_load_failed(c.load(table, body, ENVELOPE), error)
+        tide.assert_load_failed(c.load(table, body, EVENTS), error)
     c.commit(txn)
     assert rows_of(c, table) == ([[1, "v", 5]] if first == "u" else [])
 
@@ -271,13 +284,13 @@ def create_partitioned(c):
     c.sql(f"""CREATE TABLE d.{table} (k INT, v STRING, n INT) UNIQUE KEY (k) PARTITION BY RANGE (k)
         (PARTITION p VALUES LESS THAN ("5"), PARTITION q VALUES LESS THAN ("9"))
         DISTRIBUTED BY HASH (k) BUCKETS 1 PROPERTIES ("enable_unique_key_merge_on_write" = "true")""")
-    c.load_ok(table, lines(change("c", 1), change("c", 7)), ENVELOPE)
+    c.load_ok(table, lines(change("c", 1), change("c", 7)), EVENTS)
     return table
 
 
 def test_statements_conflict_only_in_their_partition(c):
     table = create_partitioned(c)
-    headers = ENVELOPE | {"two_phase_commit": "true"}
+    headers = EVENTS | {"two_phase_commit": "true"}
     txns = [c.load_ok(table, lines(change("u", k, 5)), headers)["TxnId"] for k in (1, 7)]
     c.sql(f"TRUNCATE TABLE d.{table} PARTITION (q)")
     assert "may have deleted" in c.end_txn(txns[1], "commit")["msg"]
@@ -292,7 +305,7 @@ def test_statements_conflict_only_in_their_partition(c):
 def test_delete_in_another_tablet_fails_only_a_precommit(c):
     table, txns = create_partitioned(c), [begin(c), begin(c)]
     for txn in txns:
-        headers = ENVELOPE | {"two_phase_commit": "true", "txn_id": txn}
+        headers = EVENTS | {"two_phase_commit": "true", "txn_id": txn}
         c.load_ok(table, lines(change("u", 1, 5)), headers)
     c.sql(f"DELETE FROM d.{table} WHERE k = 7")
     assert "may have deleted" in c.end_txn(txns[0], "precommit")["msg"]
@@ -310,7 +323,7 @@ def test_leased_delete_conflicts_with_a_precommit(cluster):
     node = c.participants[0]
     c.sql("CREATE DATABASE d")
     c.load_ok(table := create(c), "1\tv\t0")
-    headers = ENVELOPE | {"two_phase_commit": "true"}
+    headers = EVENTS | {"two_phase_commit": "true"}
     txn = c.load_ok(table, lines(change("u", 1, 5)), headers)["TxnId"]
     for two_phase in "false", "true":
         tide.wait_until("a load uses a lease", uses_lease)
@@ -321,12 +334,10 @@ def test_leased_delete_conflicts_with_a_precommit(cluster):
 
 
 def test_row_is_deleted_in_the_same_transaction(c):
-    c.load_ok(table := create(c), lines(change("c", 1)), ENVELOPE)
+    c.load_ok(table := create(c), lines(change("c", 1)), EVENTS)
     txn = begin(c)
     for op in "du":
-        c.load_ok(
-            table, lines(change(op, 1)), ENVELOPE | {"txn_id": txn, "two_phase_commit": "true"}
-        )
+        c.load_ok(table, lines(change(op, 1)), EVENTS | {"txn_id": txn, "two_phase_commit": "true"})
     assert "another load of the transaction" in c.end_txn(txn, "commit")["msg"]
 
 
@@ -334,7 +345,7 @@ def test_lookup_needs_select_priv(c):
     def load(op, k):
         path, auth = f"/api/d/{table}/_stream_load", "Basic " + b64(b"loader:secret")
         return tide.request(
-            c.participants[0].http, "PUT", path, lines(change(op, k)), ENVELOPE, auth=auth
+            c.participants[0].http, "PUT", path, lines(change(op, k)), EVENTS, auth=auth
         ).json()
 
     c.sql("CREATE USER loader IDENTIFIED BY 'secret'")
@@ -354,14 +365,15 @@ def test_placeholders_in_many_tablets_of_other_nodes(cluster):
         "AUTO PARTITION BY LIST (n) () DISTRIBUTED BY HASH (k) BUCKETS 3 "
         "PROPERTIES ('enable_unique_key_merge_on_write' = 'true', 'replication_num' = '1')"
     )
+    headers = ENVELOPE | {"source_key": "k,n"}
     keys = [(f"k-{k}", k % 2) for k in range(9000)]
-    c.load_ok("t", lines(*(change("c", *key) for key in keys)), ENVELOPE)
+    c.load_ok("t", lines(*(change("c", *key) for key in keys)), headers)
     for step in 1, 997:
         updates = [change("u", *key) for key in keys[::step]]
-        c.load_ok("t", lines(*updates), ENVELOPE)
+        c.load_ok("t", lines(*updates), headers)
         for key in ("a", 0), ("k-500", 1), ("z", 1), ("k-1", 2):
             body = lines(*updates, change("u", *key), change("u", "b"))
-            tide.assert_load_failed(c.load("t", body, ENVELOPE), f"key ({key[0]}, ...)")
+            tide.assert_load_failed(c.load("t", body, headers), f"key ({key[0]}, ...)")
     assert c.sql("SELECT count(*), count(v) FROM d.t")["data"] == [[9000, 9000]]
 
 
@@ -374,13 +386,13 @@ def test_placeholder_waits_for_a_committed_row(cluster):
     c.create_table("single", "k INT", buckets=3, replicas=1)
     txn = begin(c, "both")
     join = {"txn_id": txn, "two_phase_commit": "true"}
-    c.load_ok(table, lines(change("c", 1)), ENVELOPE | join)
+    c.load_ok(table, lines(change("c", 1)), EVENTS | join)
     c.load_ok("single", lines(*range(99)), join | {"overwrite": "true"})
     c.participants[2].kill()
     with ThreadPoolExecutor() as pool:
         pool.submit(c.commit, txn)
         c.wait_load_state("both", "COMMITTED")
-        body, headers = lines(change("u", 1, 1)), ENVELOPE | {"label": "u"}
+        body, headers = lines(change("u", 1, 1)), EVENTS | {"label": "u"}
         update = pool.submit(c.load, table, body, headers, node=c.participants[0].http)
         assert c.wait_load_state("u", "PREPARE", "ABORTED") == "PREPARE"
         c.participants[2].start()
@@ -444,7 +456,7 @@ def test_logical_types(c):
         ({"type": "array", "items": decimal(1)}, ["Dw==", None], "[1.5,null]"),
     ]
     events = [event("c", {"k": k, "v": case[1]}, v=case[0]) for k, case in enumerate(cases)]
-    c.load_ok(table := create(c), lines(*events), ENVELOPE)
+    c.load_ok(table := create(c), lines(*events), EVENTS)
     assert [row[1] for row in rows_of(c, table)] == [case[2] for case in cases]
 
 
@@ -465,19 +477,19 @@ def test_bytes_as_text_are_a_change(c, column, nest_schema, nest_value):
         event("c", {"k": k, "v": nest_value(value), "n": 0}, v=nest_schema(schema))
         for k, (schema, value) in enumerate(values)
     ]
-    headers = ENVELOPE | {"report_conversions": "true"}
+    headers = EVENTS | {"report_conversions": "true"}
     response = c.load_ok(table := create(c, column), lines(*events), headers)
     assert response["NumberChangedValues"] == 1
     assert [(entry["Column"], entry["Change"]) for entry in response["Conversions"]] == [
         ("v", "stored with bytes as hexadecimal text")
     ]
     c.sql(f"ALTER TABLE d.{table} SET ('exact' = 'true')")
-    assert "bytes as hexadecimal text" in c.load(table, lines(*events), ENVELOPE)["Message"]
+    assert "bytes as hexadecimal text" in c.load(table, lines(*events), EVENTS)["Message"]
 
 
 def test_bytes_in_a_blob_are_no_change(c):
     body = lines(event("c", {"k": 1, "v": b64(b"A")}, v={"type": "bytes"}))
-    assert c.load_ok(create(c, "BLOB"), body, ENVELOPE)["NumberChangedValues"] == 0
+    assert c.load_ok(create(c, "BLOB"), body, EVENTS)["NumberChangedValues"] == 0
 
 
 @pytest.mark.lenient
@@ -485,7 +497,7 @@ def test_bytes_as_the_text_key_of_a_delete_are_a_change(c):
     """If the key was a string when its row was written, the delete misses that row."""
     c.sql("CREATE TABLE d.text_keys (v VARCHAR(9) PRIMARY KEY, n INT)")
     body = lines(event("d", before={"v": b64(b"A")}, v={"type": "bytes"}))
-    assert c.load_ok("text_keys", body, ENVELOPE)["NumberChangedValues"] == 1
+    assert c.load_ok("text_keys", body, EVENTS | {"source_key": "v"})["NumberChangedValues"] == 1
 
 
 def test_timestamptz_keeps_its_instant(c):
@@ -498,7 +510,7 @@ def test_timestamptz_keeps_its_instant(c):
     texts = "2024-10-27T00:30:00Z", "2024-10-27T01:30:00Z", "2024-06-01T10:00:00.000001+02:00"
     zoned = named("time.ZonedTimestamp", "string")
     events = [event("c", {"k": k, "v": text}, v=zoned) for k, text in enumerate(texts)]
-    c.load_ok("instants", lines(*events), ENVELOPE | {"timezone": "Europe/Berlin"})
+    c.load_ok("instants", lines(*events), EVENTS | {"timezone": "Europe/Berlin"})
     c.wait_published()
     body = tide.request(c.address(), "GET", "/api/d/instants/_scan?order=key&format=arrow").body
     stored = pa.ipc.open_stream(body).read_all()["v"].to_pylist()
@@ -527,7 +539,7 @@ DAY = named("time.Date")
 )
 def test_logical_types_within_nested_values(c, column, schema, value, stored):
     body = lines(event("c", {"k": 1, "v": value}, v=schema))
-    c.load_ok(table := create(c, column), body, ENVELOPE)
+    c.load_ok(table := create(c, column), body, EVENTS)
     assert json.loads(c.sql(f"SELECT CAST(v AS STRING) FROM d.{table}")["data"][0][0]) == stored
 
 
@@ -561,7 +573,7 @@ def test_logical_types_within_nested_values(c, column, schema, value, stored):
 )
 def test_inexact_value_fails_the_load(c, column, schema, value, error):
     body = lines(event("u", {"k": 1, "v": value}, v=schema))
-    tide.assert_load_failed(c.load(create(c, column), body, ENVELOPE), error)
+    tide.assert_load_failed(c.load(create(c, column), body, EVENTS), error)
 
 
 def test_inexact_event_fails_the_load(c):
@@ -577,12 +589,12 @@ def test_inexact_event_fails_the_load(c):
         (event("u", {"k": 2, "v": PLACEHOLDER}, {"k": 1}), "REPLICA IDENTITY FULL"),
         ({"k": 1}, "no change event"),
     ]:
-        tide.assert_load_failed(c.load(table, lines(good, bad), ENVELOPE), error)
-    tide.assert_load_failed(c.load(table, lines(good) + "\n{", ENVELOPE), "Parse json")
-    tide.assert_load_failed(c.load(table, lines(good), ENVELOPE | {"where": "k > 1"}), "remove")
+        tide.assert_load_failed(c.load(table, lines(good, bad), EVENTS), error)
+    tide.assert_load_failed(c.load(table, lines(good) + "\n{", EVENTS), "Parse json")
+    tide.assert_load_failed(c.load(table, lines(good), EVENTS | {"where": "k > 1"}), "remove")
     assert rows_of(c, table) == []
     c.create_table("appended", "k INT")
-    tide.assert_load_failed(c.load("appended", lines(good), ENVELOPE), "PRIMARY KEY")
+    tide.assert_load_failed(c.load("appended", lines(good), EVENTS), "PRIMARY KEY")
 
 
 @pytest.mark.long
@@ -646,4 +658,4 @@ def test_sequence_column_discards_no_event(c):
         "('enable_unique_key_merge_on_write' = 'true', 'function_column.sequence_col' = 'n')"
     )
     body = lines(event("c", {"k": 1, "n": 5}), event("u", {"k": 1, "n": 1}))
-    tide.assert_load_failed(c.load("ordered", body, ENVELOPE), "sequence column")
+    tide.assert_load_failed(c.load("ordered", body, EVENTS), "sequence column")
