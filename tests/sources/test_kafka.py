@@ -316,6 +316,10 @@ def test_delete_that_compaction_removed_unread_pauses_the_job(cluster, kafka, na
         stream.check(late)
         return
     assert job.wait_paused("take a new snapshot")["Statistic"]["loadedRows"] == 3
+    if not before_resume:  # while the retention is that short, no gap can be accepted
+        job.control("RESUME")
+        assert job.wait_paused("delete.retention.ms")["Statistic"]["loadedRows"] == 3
+        topic.reconfigure({"cleanup.policy": "compact", "delete.retention.ms": "86400000"})
     job.control("RESUME")
     job.wait_loaded(4)
 

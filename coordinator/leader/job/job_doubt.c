@@ -140,7 +140,8 @@ void job_doubt_pause_for_deletes(const struct job_view *view, struct job_planner
               "the topic has a gap, from which compaction may have removed deletes that the job "
               "had not read; let Debezium take a new snapshot that is not incremental, and resume "
               "the job, which pauses after that snapshot and says how to remove the deleted rows; "
-              "if you know that no delete was lost, just resume it; see "
+              "if you know that no delete was lost, just resume it, once "
+              "delete.retention.ms exceeds the batch interval by two minutes; see "
               "docs/guide/debezium.md#compacted-topics");
 }
 

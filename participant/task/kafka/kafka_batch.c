@@ -731,7 +731,10 @@ static int check_retention(struct batch *b, struct tg_errmsg *msg)
 
     if (is_known)
         b->task->reply.batch.delete_retention_ms = MAX(keeps_up ? present_ms : shortest_ms, 1);
-    if (b->has_gap && !accepts_gaps(order, shortest_ms, wall_ms))
+    /* An acceptance lasts long enough to hide further losses, unless the topic keeps deletes as long. */
+    const bool is_too_short = order->has_safe_defaults && present_ms < overdue_ms(order);
+
+    if (b->has_gap && (is_too_short || !accepts_gaps(order, shortest_ms, wall_ms)))
         note_lost_deletes(b, shortest_ms, wall_ms);
     /* A snapshot that is later than the lost deletes has its own remedy. */
     if (!order->has_safe_defaults || b->task->reply.batch.lost_deletes_ms <= order->snapshot_ms)
