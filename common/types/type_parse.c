@@ -164,6 +164,18 @@ bool type_is_code(struct slice text)
     return len >= at + 2 && p[at] == '0' && type_is_digit(p[at + 1]);
 }
 
+const char *type_respell_code(struct column_type type, const char *text,
+                              char scratch[TYPE_TEXT_MAX])
+{
+    union type_value value;
+
+    if (text == NULL || !type_is_number(type) || !type_is_code(slice_str(text)) ||
+        type_parse(type, text, strlen(text), NULL, &value) != TYPE_PARSED)
+        return text;
+    scratch[type_print(type, &value, scratch)] = '\0';
+    return scratch;
+}
+
 enum type_parse_result type_parse(struct column_type type, const char *text, size_t len,
                                   const struct type_rules *rules, union type_value *value)
 {

@@ -150,6 +150,10 @@ struct type_rules {
 /* Whether the text starts like a number, but with a leading zero or '+', as postal codes and telephone
  * numbers do. A column of numbers would lose that. */
 bool type_is_code(struct slice text);
+/* Spells a default such as '007' as an exact load accepts it for the type. Returns any other text, or NULL,
+ * as it is. The result may point into `scratch`. */
+const char *type_respell_code(struct column_type type, const char *text,
+                              char scratch[TYPE_TEXT_MAX]);
 /* Parses a fixed-width value. Surrounding whitespace is ignored, as in Doris. */
 enum type_parse_result type_parse(struct column_type type, const char *text, size_t len,
                                   const struct type_rules *rules, union type_value *value);

@@ -438,7 +438,9 @@ static void round_integers(struct row_converter *c, const struct field_rows *row
     static const struct column_type WHOLE = {.kind = TYPE_DECIMAL,
                                              .precision = DECIMAL_PRECISION_MAX};
     const struct row_target *target = &c->mapping->targets[index];
-    const struct type_rules rules = {.exact = is_exact(target), .notes_rounding = true};
+    const struct type_rules rules = {.exact = is_exact(target),
+                                     .notes_rounding = true,
+                                     .refuses_codes = refuses_codes_in(c, (uint32_t)target->field)};
     struct vector *column = &c->columns[index];
 
     for (uint32_t r = 0; r < rows->rows; r++) {

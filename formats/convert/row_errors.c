@@ -136,10 +136,16 @@ static void print_general_advice(const struct load_options *options, enum drop d
         buf_append_str(out, ", or set timezone to UTC");
 }
 
-static void print_code_advice(const struct row_target *target, const char *field, struct buf *out)
+static void print_code_advice(const struct load_options *options, const struct row_target *target,
+                              const char *field, struct buf *out)
 {
     buf_append_str(out, ": a number has no leading zero or '+'; use a text column, or convert the "
-                        "value in columns, with ");
+                        "value ");
+    if (options->sender == SENDER_STATEMENT) {
+        buf_append_str(out, "with CAST");
+        return;
+    }
+    buf_append_str(out, "in columns, with ");
     ascii_backquote(target->name, out);
     buf_append_str(out, " = CAST(");
     ascii_backquote(field, out);
@@ -170,7 +176,7 @@ static void print_inexact(const struct row_converter *c, enum drop drop,
     print_misfit(c, target, source, out);
     if (field >= 0 && refuses_codes_in(c, (uint32_t)field) && type_is_number(target->type) &&
         type_is_code(source))
-        print_code_advice(target, c->mapping->fields[field].name, out);
+        print_code_advice(c->options, target, c->mapping->fields[field].name, out);
     else if (unit != NULL && is_plain_job && is_plain_time && drop != DROP_ROUNDED)
         print_unix_time_advice(c, target, unit, out);
     else

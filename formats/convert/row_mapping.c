@@ -49,20 +49,6 @@ static const char *default_text(const struct schema_column *column, bool decides
     return column->nullable && (!decides || column->default_kind == DEFAULT_NULL) ? "\\N" : NULL;
 }
 
-/* A default such as '007' is converted like a field of the input, so it must be spelled as an exact load
- * accepts it. The result may point into `scratch`. */
-static const char *respell_code(struct column_type type, const char *text,
-                                char scratch[TYPE_TEXT_MAX])
-{
-    union type_value value;
-
-    if (text == NULL || !type_is_number(type) || !type_is_code(slice_str(text)) ||
-        type_parse(type, text, strlen(text), NULL, &value) != TYPE_PARSED)
-        return text;
-    scratch[type_print(type, &value, scratch)] = '\0';
-    return scratch;
-}
-
 static int fill_targets(const struct schema *schema, const struct load_options *options,
                         uint64_t now_us, struct row_mapping *mapping)
 {
@@ -93,7 +79,7 @@ static int fill_targets(const struct schema *schema, const struct load_options *
             const bool decides =
                 target->is_unique_key || (column->rule == RULE_SEQUENCE && !options->partial);
             absent = default_text(column, decides, now_us, options, now);
-            absent = respell_code(target->type, absent, now);
+            absent = type_respell_code(target->type, absent, now);
         } else {
             target->name = COLUMN_NAME_DELETE_SIGN;
             target->is_sign = true;

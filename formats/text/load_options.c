@@ -729,7 +729,7 @@ void load_options_set_exactness(struct load_options *options, const struct schem
     o->is_table_exact = schema->exact != EXACT_OFF;
     if (o->is_table_exact)
         o->null_markers[0] = '\0';
-    o->refuses_codes = has_defaults && o->sender != SENDER_STATEMENT;
+    o->refuses_codes = has_defaults;
     o->is_exact_by_default = !o->chooses_exactness && !o->is_table_exact && !schema->is_lenient;
     /* In release 0.5.0, even an exact job ignored unknown fields. */
     o->keeps_fields_by_default =
@@ -749,7 +749,7 @@ void load_options_split(const struct load_options *options, struct load_options 
     *tolerant = *exact = *options;
     tolerant->ignore_unknown_fields |= options->keeps_fields_by_default;
     tolerant->refuses_codes = false;
-    exact->refuses_codes = options->sender != SENDER_STATEMENT;
+    exact->refuses_codes = true;
     if (options->is_exact_by_default) {
         tolerant->exact = EXACT_OFF;
         exact->exact = EXACT_FULL;

@@ -49,6 +49,7 @@ static int append_default(const struct values *v, const struct schema_column *co
 
     if (!sql_check_default(ctx, column) || text == NULL)
         return vector_append_null(out);
+    text = type_respell_code(column->type, text, buffer);
     return column->type.kind == TYPE_VARBINARY ? binary_append_value(slice_str(text), out)
                                                : vector_append_bytes(out, text, strlen(text));
 }

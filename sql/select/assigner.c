@@ -15,9 +15,10 @@
 #include "sql/select/session_values.h"
 
 /* An exact conversion of a value that is given or copied. It only shows whether the column would change the
- * value. Both members are NULL if it may. */
+ * value. `value` and `converted` are NULL if it may. */
 struct assigner_trial {
     struct expr *value, *converted;
+    struct expr *text; /* given for a number, so that it must be no code; or NULL */
 };
 
 static bool has_safe_defaults(const struct assigner *a)
@@ -213,18 +214,25 @@ static struct expr *convert(const struct assigner *a, struct sql_builder *b, str
 }
 
 static struct assigner_trial trial_of(const struct assigner *a, struct expr *value,
-                                      struct column_type type)
+                                      const struct schema_column *column)
 {
     struct expr_program *p = a->projection.program;
+    const struct column_type type = column->type;
 
-    if (value == NULL || !a->is_exact_by_default || expr_is_computed(value))
+    if (value == NULL)
         return (struct assigner_trial){0};
+    const bool is_exact = a->is_exact_by_default || a->schema->exact != EXACT_OFF;
+    struct expr *text =
+        is_exact && type_is_number(type) && type_is_bytes(expr_type(value)) ? value : NULL;
+
+    if (!a->is_exact_by_default || expr_is_computed(value))
+        return (struct assigner_trial){.text = text};
     /* As in an INSERT, a FLOAT stands for the digits that it prints as. */
     struct expr *given = expr_type(value).kind == TYPE_FLOAT && type.kind == TYPE_DECIMAL
                              ? expr_cast(p, value, (struct column_type){.kind = TYPE_STRING})
                              : expr_for_exact(p, value, type);
 
-    return (struct assigner_trial){value, expr_assign(p, given, type, false)};
+    return (struct assigner_trial){value, expr_assign(p, given, type, false), text};
 }
 
 static void assign(struct assigner *a, struct sql_builder *b, uint32_t at,
@@ -248,7 +256,7 @@ static void assign(struct assigner *a, struct sql_builder *b, uint32_t at,
         sql_check_member(a->ctx, column, expr_type(value));
     if (a->values[at] == NULL)
         a->targets[a->target_count++] = at;
-    a->trials[at] = trial_of(a, is_default ? NULL : value, column->type);
+    a->trials[at] = trial_of(a, is_default ? NULL : value, column);
     a->values[at] =
         value != NULL ? expr_add_zones(convert(a, b, value, column), expr_zones(value)) : NULL;
     sql_check(a->ctx, b->lexer.err);
@@ -385,6 +393,28 @@ static void check_trial(struct assigner *a, uint32_t at, uint32_t count)
     }
 }
 
+/* As in a load, a column of numbers must not drop the zeros of a text such as '007'. */
+static void check_codes(struct assigner *a, uint32_t at, uint32_t count)
+{
+    const struct vector *texts =
+        a->trials[at].text != NULL ? expr_eval(a->projection.program, a->trials[at].text) : NULL;
+
+    for (uint32_t row = 0; texts != NULL && a->ctx->err == 0 && row < count; row++) {
+        if (vector_is_null(texts, row) || !type_is_code(vector_bytes(texts, row)))
+            continue;
+        const struct slice text = vector_bytes(texts, row);
+
+        a->refusals++;
+        if (has_safe_defaults(a))
+            sql_fail(
+                a->ctx, TG_DATA_QUALITY,
+                "nothing was written: column '%s' cannot hold the value %.*s exactly: a number "
+                "has no leading zero or '+'; use a text column, or convert the value with CAST",
+                a->schema->columns[at].name,
+                (int)utf8_prefix_len(text.data, text.len, TYPE_TEXT_MAX), (const char *)text.data);
+    }
+}
+
 static void check_losses(struct assigner *a, uint32_t at, uint32_t count)
 {
     for (uint32_t row = 0; expr_has_losses(a->values[at]) && row < count && a->ctx->err == 0;
@@ -476,6 +506,7 @@ bool assigner_run(struct assigner *a, const struct vector *columns, uint32_t beg
         TG_CHECK(results->columns[i].width == columns[at].width);
         check_losses(a, at, count);
         check_trial(a, at, count);
+        check_codes(a, at, count);
         if (a->needs_shift[at] || !converts(a, type.column))
             sql_check_timestamps(a->ctx, type.column, &results->columns[i], count);
         if (a->needs_shift[at])

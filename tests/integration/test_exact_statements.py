@@ -96,6 +96,34 @@ def test_given_value_is_not_changed(db, kind, value, converted):
     assert_writes(db, table, value, converted)
 
 
+@pytest.mark.parametrize(
+    "kind, value, converted",
+    [("INT", "'007'", 7), ("DOUBLE", "'+0.5'", 0.5), ("ARRAY<INT>", """'["007"]'""", "[7]")],
+)
+def test_code_is_no_number(db, kind, value, converted):
+    for table in create(db, kind), create(db, kind, "'exact' = 'true'"):
+        for statement in writes(table, value):
+            assert value.strip("'") in refusal(db, statement), statement
+        assert stored(db, table) is None
+    assert_writes(db, create(db, kind, "'exact' = 'false'"), value, converted)
+
+
+def test_default_with_a_leading_zero(db):
+    table = create(db, "INT DEFAULT '007'")
+    for statement in "REPLACE INTO {} VALUES (1, DEFAULT)", "UPDATE {} SET v = DEFAULT":
+        query(db, f"UPDATE {table} SET v = NULL")
+        query(db, statement.format(table))
+        assert stored(db, table) == 7
+
+
+def test_branch_that_the_column_holds_lets_the_other_be_rounded(db):
+    table = create(db, "DECIMAL(9,2)")
+    query(db, f"UPDATE {table} SET v = 1.99")
+    query(db, f"UPDATE {table} SET v = if(k = 1, v * 1.1, v)")
+    query(db, f"INSERT INTO {table} SELECT k, if(k = 1, v * 1.1, v) FROM {table}")
+    assert stored(db, table) == Decimal("2.41")
+
+
 def test_copied_value_is_not_changed(db):
     table = create(db, "DECIMAL(9,2)")
     query(db, f"ALTER TABLE {table} ADD COLUMN w DECIMAL(9,3)")
@@ -124,9 +152,8 @@ def test_copied_value_is_not_changed(db):
         # The statement asks for the change.
         ("INT", "CAST(2.5 AS INT)", 2),
         ("DECIMAL(9,2)", "round(0.125, 2)", Decimal("0.13")),
-        # In a statement, text with a leading zero is a number.
-        ("INT", "'007'", 7),
-        ("ARRAY<INT>", """'["007"]'""", "[7]"),
+        ("INT", "CAST('007' AS INT)", 7),
+        ("INT", "007", 7),
         # Nobody has chosen the last digits.
         ("INT", "5 / 2", 3),
         ("DECIMAL(9,2)", "coalesce(1.99 * 1.1, 0)", Decimal("2.19")),
