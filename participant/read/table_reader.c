@@ -296,6 +296,7 @@ static int start_merge(struct reader *r, uint32_t batch, struct tg_errmsg *msg)
     r->heap = tg_must_calloc(r->input_count + 1, sizeof(struct input *));
     for (uint32_t i = 0; i < r->input_count; i++) {
         r->inputs[i].source.message.skip_rows = skip;
+        r->inputs[i].source.message.sibling_count = r->input_count - 1;
         r->inputs[i].vectors = new_vectors(&r->columns);
         int err = r->inputs[i].vectors == NULL ? TG_NOMEM : refill(r, &r->inputs[i], batch, msg);
 

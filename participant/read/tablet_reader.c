@@ -225,6 +225,16 @@ static int read_block(struct tablet_scan *cursor, const struct msg_read_tablet *
     return err;
 }
 
+/* An idle cursor would keep its memory from reads that wait for it, and from the other tablets of its own. */
+static bool may_cache(const struct tablet_reader_pool *pool, const struct cached *cached)
+{
+    const uint64_t limit = memory_account_limit(cached->account);
+
+    return !memory_budget_is_contended(pool->memory) &&
+           (cached->message.sibling_count == 0 || pool->memory == NULL ||
+            atomic_load(&pool->memory->used) <= limit / 2);
+}
+
 static int read_work(struct tablet_reader_pool *pool, struct work *work,
                      struct block_encoder *encoder, struct msg_read_tablet_reply *reply,
                      struct buf *payload, struct tg_errmsg *msg)
@@ -262,8 +272,7 @@ static int read_work(struct tablet_reader_pool *pool, struct work *work,
     memory_account_enter(outer);
     if (memory_account_explain(cached.account, err, msg))
         err = TG_BUSY; /* another replica may have room */
-    /* An idle cursor would keep its memory from reads that wait for it. */
-    if (err == 0 && !reply->done && !memory_budget_is_contended(pool->memory)) {
+    if (err == 0 && !reply->done && may_cache(pool, &cached)) {
         buf_clear(&cached.message.position);
         buf_append(&cached.message.position, reply->position.data, reply->position.len);
         if (cached.message.position.err == 0 && key_of(&cached.message, &cached.key) == 0) {

@@ -308,7 +308,7 @@ int tablet_scan_next(struct tablet_scan *s, uint32_t max, struct vector *out,
     if (versions != NULL)
         vector_clear(versions);
     s->call_rows = s->call_bytes = 0;
-    const uint64_t bytes_max = merge_batch_bytes(0);
+    const uint64_t bytes_max = merge_batch_bytes(s->request.sibling_count);
     uint64_t bytes = 0;
     for (*rows = 0; err == 0 && *rows < max;) {
         uint32_t count = MIN(m->selected_count - m->taken, max - *rows);

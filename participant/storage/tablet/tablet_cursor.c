@@ -400,6 +400,7 @@ static int open_phase(struct tablet_cursor *c, bool merge, struct slice position
         .single_key = tablet_cursor_is_single_key(r),
         .raw = c->raw,
         .filter = c->filter,
+        .sibling_count = r->sibling_count,
     };
 
     merge_cursor_close(c->phase);
@@ -717,7 +718,8 @@ static int next_from_runs(struct tablet_cursor *c, uint32_t max, struct vector *
                                           .from = buf_slice(&r->from),
                                           .to = buf_slice(&r->to),
                                           .part_failed = &c->part_failed,
-                                          .filter = c->filter};
+                                          .filter = c->filter,
+                                          .sibling_count = r->sibling_count};
 
     return run_changes_next(&c->from_runs, &c->state, tablet_set_windows(c->tablets), &options, max,
                             out, versions, rows, msg);
