@@ -29,6 +29,7 @@
 #include "formats/text/decompressor.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load_pipeline.h"
+#include "participant/ingest/row_limit.h"
 #include "participant/ingest/small_load.h"
 
 enum {
@@ -405,6 +406,8 @@ static int route(struct load_pipeline *pipeline, const struct field_rows *rows,
     note_deletes(pipeline, batch);
     if (err == 0)
         err = load_slips_check_batch(pipeline, rows, batch);
+    if (err == 0)
+        err = row_limit_check_batch(pipeline, batch);
     if (err == 0 && pipeline->options->is_debezium)
         err = event_keys_add(&pipeline->events, &pipeline->partitioner, rows, batch);
     if (err == 0 && pipeline->request->check_rows != NULL)
