@@ -8,6 +8,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 
@@ -167,6 +168,20 @@ static pthread_mutex_t watches_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct watch watches[WATCHES_MAX];
 static struct activity_suspect suspects[ACTIVITY_SUSPECTS_MAX];
 static uint32_t suspect_count;
+static void (*_Atomic observer)(const struct activity *work);
+
+void activity_observe(void (*note)(const struct activity *work))
+{
+    atomic_store(&observer, note);
+}
+
+static void tell_observer(const struct activity *work)
+{
+    void (*note)(const struct activity *) = atomic_load(&observer);
+
+    if (note != NULL && activity_can_be_quarantined(work))
+        note(work);
+}
 
 /* Returns the position of the work in the list, or `count`. Tablets and actions count apart: a small tablet
  * finishes even if its large sibling never does, and so do the probes of a job. */
@@ -200,16 +215,19 @@ static uint32_t open_watch(const struct activity *activity)
     return position;
 }
 
-static void close_watch(uint32_t position, bool has_finished)
+static void close_watch(const struct activity *work, bool has_finished)
 {
-    struct activity *activity = &watches[position - 1].activity;
+    struct activity *activity = &watches[work->watch - 1].activity;
 
     pthread_mutex_lock(&watches_lock);
     const uint32_t suspect = find_work(suspects, suspect_count, activity);
-    if (has_finished && suspect < suspect_count)
+    const bool clears = has_finished && suspect < suspect_count;
+    if (clears)
         suspects[suspect] = suspects[--suspect_count];
     activity->kind = ACTIVITY_NONE;
     pthread_mutex_unlock(&watches_lock);
+    if (clears)
+        tell_observer(work);
 }
 
 void activity_set_suspects(const struct activity_suspect *list, uint32_t count)
@@ -230,27 +248,44 @@ uint32_t activity_list_suspects(struct activity_suspect list[ACTIVITY_SUSPECTS_M
     return count;
 }
 
-/* Appends the running work that is a suspect, or that which is none. Requires the lock. */
-static uint32_t append_running(struct activity_suspect *running, uint32_t count, bool are_suspects)
+/* A table's tablets are flushed and compacted in any order, so each takes the deaths of an unfinished sibling.
+ * Requires the lock. */
+static uint32_t deaths_of(const struct activity *work)
+{
+    const bool inherits = work->kind == ACTIVITY_FLUSH || work->kind == ACTIVITY_COMPACTION;
+    uint32_t deaths = 0;
+
+    for (const struct activity_suspect *s = suspects; s < suspects + suspect_count; s++)
+        if (activity_is_same_work(&s->work, work) && strcmp(s->work.action, work->action) == 0 &&
+            (inherits || s->work.tablet == work->tablet))
+            deaths = MAX(deaths, s->deaths);
+    return deaths;
+}
+
+/* Appends the running work that has deaths, or that which has none. Requires the lock. */
+static uint32_t append_running(struct activity_suspect *list, uint32_t count, bool with_deaths)
 {
     for (uint32_t i = 0; i < WATCHES_MAX && count < ACTIVITY_SUSPECTS_MAX; i++) {
         const struct activity *work = &watches[i].activity;
 
-        if (!activity_can_be_quarantined(work) || find_work(running, count, work) < count)
+        if (!activity_can_be_quarantined(work) || find_work(list, count, work) < count)
             continue;
-        const uint32_t suspect = find_work(suspects, suspect_count, work);
-        if ((suspect < suspect_count) != are_suspects)
-            continue;
-        running[count].work = *work;
-        running[count++].deaths = are_suspects ? suspects[suspect].deaths : 0;
+        const uint32_t deaths = deaths_of(work);
+        if ((deaths > 0) == with_deaths)
+            list[count++] = (struct activity_suspect){*work, deaths};
     }
     return count;
 }
 
-uint32_t activity_list_running(struct activity_suspect running[ACTIVITY_SUSPECTS_MAX])
+uint32_t activity_list_work(struct activity_suspect list[ACTIVITY_SUSPECTS_MAX], uint32_t *running)
 {
     pthread_mutex_lock(&watches_lock);
-    const uint32_t count = append_running(running, append_running(running, 0, true), false);
+    uint32_t count =
+        append_running(list, suspect_count > 0 ? append_running(list, 0, true) : 0, false);
+    *running = count;
+    for (uint32_t i = 0; i < suspect_count && count < ACTIVITY_SUSPECTS_MAX; i++)
+        if (find_work(list, *running, &suspects[i].work) == *running)
+            list[count++] = suspects[i];
     pthread_mutex_unlock(&watches_lock);
     return count;
 }
@@ -303,6 +338,8 @@ void activity_enter(struct activity_scope *scope, bool is_whole)
     }
     scope->outer = get_innermost();
     atomic_store_explicit(&innermost, scope, memory_order_release);
+    if (scope->owns_watch)
+        tell_observer(activity);
 }
 
 void activity_leave(struct activity_scope *scope)
@@ -310,7 +347,7 @@ void activity_leave(struct activity_scope *scope)
     TG_CHECK(scope == get_innermost());
     atomic_store_explicit(&innermost, scope->outer, memory_order_release);
     if (scope->owns_watch)
-        close_watch(scope->activity.watch, !scope->was_refused);
+        close_watch(&scope->activity, !scope->was_refused);
 }
 
 struct activity activity_current(void)
@@ -335,6 +372,7 @@ void activity_replace(struct activity activity)
     watches[activity.watch - 1].activity = activity;
     watches[activity.watch - 1].activity.watch = 0;
     pthread_mutex_unlock(&watches_lock);
+    tell_observer(&activity);
 }
 
 void activity_note_refusal(void)

@@ -137,20 +137,23 @@ void activity_replace(struct activity activity);
 
 /* ---- suspects ----
  *
- * A suspect is work that was running when the previous process died (running_work.h). It remains one
+ * A suspect is work that was running when an earlier process died (running_work.h). It remains one
  * until the same work runs to its end. */
 
 struct activity_suspect {
     struct activity work;
-    uint32_t deaths; /* in a row at which it was running, without finishing in between */
+    uint32_t deaths; /* at which it was running, without finishing in between */
 };
 
 /* `count` is at most ACTIVITY_SUSPECTS_MAX. */
 void activity_set_suspects(const struct activity_suspect *suspects, uint32_t count);
-/* Both return the number of entries that they write. The second lists each running piece of work that can be
- * quarantined once, with 0 deaths unless it is a suspect. If there are too many, it prefers suspects. */
+/* Writes each running piece of work that can be quarantined once, and then the suspects that are not running.
+ * If there are too many, it prefers running suspects. Returns the number of both, and of the first in *running. */
+uint32_t activity_list_work(struct activity_suspect list[ACTIVITY_SUSPECTS_MAX], uint32_t *running);
 uint32_t activity_list_suspects(struct activity_suspect suspects[ACTIVITY_SUSPECTS_MAX]);
-uint32_t activity_list_running(struct activity_suspect running[ACTIVITY_SUSPECTS_MAX]);
+/* From now on, a thread calls `note` before it begins work that can be quarantined, and after it has cleared a
+ * suspect. NULL ends that, although calls may still be running. */
+void activity_observe(void (*note)(const struct activity *work));
 /* Records that the thread's activity was refused, so that its end does not clear a suspect. */
 void activity_note_refusal(void);
 

@@ -39,6 +39,7 @@ RECORD_DEFINE(activity_suspect, ACTIVITY_SUSPECT_FIELDS);
 RECORD_DEFINE(quarantine_entry, QUARANTINE_ENTRY_FIELDS);
 
 RECORD_DEFINE(crash_report, CRASH_REPORT_FIELDS);
+RECORD_DEFINE(activity_failure, ACTIVITY_FAILURE_FIELDS);
 RECORD_DEFINE(activity_report, ACTIVITY_REPORT_FIELDS);
 
 void activity_report_set_crashes(struct activity_report *report,

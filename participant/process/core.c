@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/machine.h"
 #include "common/base/private_dir.h"
+#include "common/base/running_work.h"
 #include "common/base/thread_pool.h"
 #include "participant/storage/store/lmdb_guard.h"
 #include "participant/storage/store/rowset_drop.h"
@@ -27,6 +28,7 @@ static void report_activities(const struct participant_env *env, struct activity
         activity_report_set_crashes(report, env->crashes, wall_us);
         activity_report_set_suspects(report,
                                      (wall_us - MIN(wall_us, env->crashes->read_us)) / 1000);
+        report->kills = running_work_kills();
     }
     report->stall_count = activity_find_stalls((uint32_t)env->options->stall_report_s,
                                                report->stalls, ACTIVITY_STALLS_MAX);
@@ -79,6 +81,7 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     message->seen = core->heartbeat.presented = store_log_points(core->store);
     message->alarms = atomic_load(&core->heartbeat.alarms);
     report_activities(&core->env, &message->activities);
+    compactor_report_failures(core->compactor, &message->activities);
     strcpy(message->program_version, TIDEGATE_VERSION);
     if (err == 0)
         compactor_report(core->compactor, message);
@@ -437,6 +440,8 @@ int participant_core_open(struct participant_core *core, const struct participan
     core->pins = READ_PINS_INIT;
     open_memory(core);
     int err = open_store(core, msg);
+    if (err == 0 && env->locked != NULL)
+        env->locked(env->data);
     if (err == 0)
         err = open_links(core, msg);
     if (err == 0)

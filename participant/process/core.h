@@ -28,6 +28,8 @@ struct participant_env {
     struct memory_budget *memory;        /* the node's */
     struct process_list *processes;      /* may be NULL */
     const struct crash_history *crashes; /* may be NULL */
+    /* The store is open, which locks the data directory, but no work has started. May be NULL. */
+    void (*locked)(void *data);
     /* The node is registered and may serve clients. */
     void (*joined)(void *data);
     /* The leader has rejected this node, which must exit. */

@@ -69,7 +69,7 @@ struct participant {
     const struct crash_history *crashes;
     struct clock_watch clock_watch;
     struct loop_timer *check_timer;
-    struct watchdog *watchdog;
+    struct watchdog *_Atomic watchdog;
     struct loop_work closing;
     int status;
 };
@@ -158,9 +158,11 @@ static void check_self(void *data)
 
 /* ---- startup ---- */
 
-/* The work that has crashed this node must not start before the leader has sent its list. */
-static void quarantine_own_crashes(const struct crash_history *history)
+/* The work that has crashed or killed this node must not start before the leader has sent its list. */
+static void quarantine_own_deaths(const struct crash_history *history)
 {
+    struct activity_suspect suspects[ACTIVITY_SUSPECTS_MAX];
+    const uint32_t suspect_count = activity_list_suspects(suspects);
     struct crash_tally tally = {0};
     struct quarantine list = {0};
     uint32_t age_ms;
@@ -170,12 +172,24 @@ static void quarantine_own_crashes(const struct crash_history *history)
         if (crash->is_dismissed == 0 && crash_is_recent(crash, history->read_us, &age_ms))
             crash_tally_add(&tally, &crash->activity, age_ms);
     quarantine_add_crashes(&list, &tally);
+    for (uint32_t i = 0; i < suspect_count; i++)
+        quarantine_add_suspect(&list, &suspects[i], 0, 0);
     quarantine_install(list.entries, list.count, false);
 }
 
-static bool is_stalled(void *watchdog)
+static bool is_stalled(void *data)
 {
-    return watchdog_why_unready(watchdog) != NULL;
+    const struct participant *p = data;
+
+    return watchdog_why_unready(p->watchdog) != NULL;
+}
+
+static void locked(void *data)
+{
+    struct participant *p = data;
+
+    running_work_start(p->options->data_dir, is_stalled, p);
+    quarantine_own_deaths(p->crashes);
 }
 
 static int open_core(struct participant *p, struct tg_errmsg *msg)
@@ -187,6 +201,7 @@ static int open_core(struct participant *p, struct tg_errmsg *msg)
                                         .memory = &p->memory,
                                         .crashes = p->crashes,
                                         .processes = guard_processes(p->api.login.guard),
+                                        .locked = locked,
                                         .joined = joined,
                                         .fenced = fenced,
                                         .rebucket = rebucket,
@@ -651,6 +666,7 @@ static void drain(void *data)
     struct participant *p = data;
 
     log_info("participant", "stopping");
+    running_work_discard(); /* a second signal or the service manager may end the process now */
     if (participant_core_is_stopping(&p->core))
         return;
     if (p->options->drain_s > 0)
@@ -680,7 +696,6 @@ int participant_run(const struct participant_options *options)
 
     p.options = options;
     p.crashes = crash_history_keep(options->data_dir, clock_wall_us(clock_system()));
-    quarantine_own_crashes(p.crashes);
     memory_budget_init_root(&p.memory, options->memory_bytes, memory_budget_default());
     memory_trim_configure(p.memory.limit);
     p.trim.budget = &p.memory;
@@ -711,12 +726,12 @@ int participant_run(const struct participant_options *options)
     if (err != 0) {
         log_error("participant", "cannot_start error=%s reason=%s", tg_err_name(err),
                   log_quote(msg.text));
-        return 1; /* nothing was served, so no cleanup is needed */
+        running_work_discard();
+        return 1; /* nothing was served, so no other cleanup is needed */
     }
     p.check_timer = loop_timer_open(p.loop, check_self, &p);
     loop_timer_start(p.check_timer, CHECK_MS, CHECK_MS);
     p.watchdog = watchdog_open(p.loop, store_syncs, p.core.store);
-    running_work_start(options->data_dir, is_stalled, p.watchdog);
     callback_account_set_budget(&p.memory);
     loop_run(p.loop);
     running_work_stop();

@@ -128,3 +128,15 @@ def test_stalled_flush_and_export_are_named_until_they_continue(cluster):
             assert entry["table"] == "t" and "no progress on participant 1" in entry["detail"]
         assert node.metric("tidegate_stalled_work") == 2
     tide.wait_until("the work continues", lambda: problem(c, "work_stalled") is None)
+
+
+@pytest.mark.long
+def test_failing_compaction_names_table_and_cause(cluster):
+    c = one_table(cluster, participant=FLUSH_AT_ONCE)
+    failures = "".join(f"compact.before_build error 1{' ' * i}\n" for i in range(20))
+    tide.write_atomically(c.failpoint_file, failures)
+    c.load_ok("t", "1\t1\n")
+
+    entry = wait_entry(c, "compaction_failing", r"flush of tablet \d+")
+    assert (entry["db"], entry["table"]) == ("d", "t")
+    assert "on participant 1" in entry["detail"] and "memory" in entry["detail"]

@@ -19,10 +19,10 @@ from test_crash_status import FLUSH_AT_ONCE, problem, wait_entry
 
 pytestmark = pytest.mark.unsanitized  # the harness fails a test after a sanitizer's report
 
-DEATHS_MAX = 3
+DEATHS_MAX = {"crash": 3, "kill": 4}  # the first kill may come too soon to be recorded
 ACTIVITY_READ = 11
-# The count, and the kind and the deaths of the first entry; see common/base/running_work.c.
-RUNNING_FILE = struct.Struct("<48xQI332xI")
+# The count of running work, and the kind and the deaths of the first entry; see common/base/running_work.c.
+RUNNING_FILE = struct.Struct("<56xI4xI332xI")
 LARGE_BODY = "".join(f"{k}\t1\n" for k in range(50000))
 
 
@@ -52,18 +52,19 @@ def observes_quarantine(participant):
 class Bug:
     """Plants a crash in every process, and restarts those that die, as the systemd unit does."""
 
-    def __init__(self, c, failpoint):
+    def __init__(self, c, failpoint, action="crash"):
         self.c = c
+        self.deaths_max = DEATHS_MAX[action]
         self.deaths = dict.fromkeys(c.nodes(), 0)
         self.keys = itertools.count()
         self.loaded = []  # into the table `other`
-        tide.write_atomically(c.failpoint_file, f"{failpoint} crash 1\n")
+        tide.write_atomically(c.failpoint_file, f"{failpoint} {action} 1\n")
 
     def supervise(self):
         for node in self.deaths:
             if not node.alive():
                 self.deaths[node] += 1
-                assert self.deaths[node] <= DEATHS_MAX, f"{node} keeps crashing"
+                assert self.deaths[node] <= self.deaths_max, f"{node} keeps crashing"
                 node.start(wait=False)
 
     def run_until(self, what, condition, trigger=lambda: None):
@@ -289,6 +290,41 @@ def test_work_that_was_running_at_three_kills_in_a_row(cluster):
         response = node.get("/api/d/t/_scan")
         assert response.status == 403 and "is quarantined" in response.text()
     assert keys_of(c, "t") == [1]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "failpoint, work",
+    [
+        ("compact.before_flush", "flush"),
+        ("compact.before_merge", "compaction"),
+        ("scrub.before_verify", "scrub"),
+    ],
+)
+def test_work_that_gets_its_node_killed_at_once(cluster, failpoint, work):
+    """The scrubber starts before the first heartbeat, and a flush just after it."""
+    c = start(cluster, 1, 1, participant=["compaction_flush_rowsets=0"])
+    node = c.participants[0]
+    for _ in range(4):
+        c.load_ok("t", "".join(f"{k}\t1\n" for k in range(20)))
+    node.stop()
+    node.set_option("compaction_flush_rowsets", 1)
+    bug = Bug(c, f"{failpoint}@{table_id(c, 't')}", "kill")
+    node.start(wait=False)
+
+    def load():
+        if work == "compaction" and node.ready():
+            c.load("t", "".join(f"{k}\t1\n" for k in range(20)))
+
+    entry = bug.wait_quarantined(work, load)
+    assert entry["table"] == "t" and "died 3 times" in entry["detail"]
+    c.wait_healthy()
+    c.load_ok("other", "1\t1\n")
+    assert keys_of(c, "t") == list(range(20)) and node.alive()
+    assert problem(c, "nodes_killed")
+    bug.loaded = [1]
+    bug.fix_and_restart()
+    assert not problem(c, "nodes_killed")
 
 
 # ---- the option ----

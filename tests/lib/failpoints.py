@@ -40,6 +40,7 @@ HOLD_POINTS = [
     "clone.before_read",
     "compact.before_build",
     "compact.before_flush",
+    "compact.before_merge",
     "gc.tablet_extents_deleted",
     "hold.before_expiry",
     "job.before_plan",

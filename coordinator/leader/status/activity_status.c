@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Describes the crashes and the stalled work of a node, and the quarantined work. */
+/* Describes the crashes and the stalled or failing work of a node, and the quarantined work. */
 #include "coordinator/leader/status/activity_status.h"
 
 #include <inttypes.h>
@@ -58,6 +58,13 @@ bool activity_has_recent_crash(struct node_activities node)
     return count_recent(node) > 0;
 }
 
+/* An operator may kill a node once or twice. */
+bool activity_has_repeated_kills(struct node_activities node)
+{
+    return node.report != NULL && node.report->kills >= QUARANTINE_DEATHS &&
+           node.report->uptime_ms / 1000 + node.age_s < CRASH_RECENT_S;
+}
+
 /* Counts the crashes in [begin, end) that have the same cause as `crash`. */
 static uint32_t count_alike(const struct crash_report *crash, const struct crash_report *begin,
                             const struct crash_report *end)
@@ -108,6 +115,23 @@ void activity_each_stall(const struct state *state, struct node_activities node,
         visit_object(state, &stall->activity,
                      (struct object_facts){.is_stalled = true, .name = name, .detail = detail},
                      visit, data);
+    }
+}
+
+void activity_each_failure(const struct state *state, struct node_activities node,
+                           activity_visit *visit, void *data)
+{
+    for (uint32_t i = 0; node.report != NULL && i < node.report->failure_count; i++) {
+        const struct activity_failure *failure = &node.report->failures[i];
+        char name[ACTIVITY_TEXT_BYTES], detail[DETAIL_BYTES];
+
+        activity_describe(&failure->activity, name);
+        snprintf(detail, sizeof detail, "on %s %" PRIu64 ": %s", node.role, node.id,
+                 failure->reason);
+        visit_object(
+            state, &failure->activity,
+            (struct object_facts){.fails_to_compact = true, .name = name, .detail = detail}, visit,
+            data);
     }
 }
 

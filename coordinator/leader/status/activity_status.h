@@ -18,6 +18,7 @@ struct node_activities {
 };
 
 bool activity_has_recent_crash(struct node_activities node);
+bool activity_has_repeated_kills(struct node_activities node);
 
 /* The object and its strings are valid during the call. Its db and table are "*" if the work has
  * none. It is only for admins, since it can name another user. */
@@ -28,6 +29,8 @@ void activity_each_crash(const struct state *state, struct node_activities node,
                          activity_visit *visit, void *data);
 void activity_each_stall(const struct state *state, struct node_activities node,
                          activity_visit *visit, void *data);
+void activity_each_failure(const struct state *state, struct node_activities node,
+                           activity_visit *visit, void *data);
 void activity_each_quarantined(const struct state *state, const struct quarantine_source *source,
                                activity_visit *visit, void *data);
 

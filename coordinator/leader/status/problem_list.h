@@ -178,6 +178,10 @@ PROBLEM(recent_crashes, WARNING, 0, "TidegateNodeCrashed",
     "These nodes crashed in the last six hours. Each entry names the work that was running.",
     "Save the lines with `ERROR crash` from the nodes' logs, and report them.",
     "runbook.md#a-node-keeps-crashing")
+PROBLEM(nodes_killed, WARNING, 0, "TidegateNodeCrashed",
+    "These participants were killed at least three times in a row, last within six hours, as by the OOM killer or a failed liveness probe.",
+    "If the kernel log names the OOM killer, lower memory_bytes or give them more memory. Their log lines with `crash was_running` name the work that ran. A restart with SIGTERM ends the warning.",
+    "runbook.md#a-node-keeps-crashing")
 PROBLEM(work_stalled, WARNING, 0, "TidegateWorkStalled",
     "A flush or a round of an export has made no progress for stall_report_s. A stalled flush makes reads slower and finally delays loads; a stalled export falls behind.",
     "Check the disks of these participants. If they work, restart the participants one at a time, and report the problem.",
@@ -244,7 +248,7 @@ PROBLEM(archive_failing, WARNING, ALARM_ARCHIVE_FAILING, "TidegateArchiveFailing
     "runbook.md#archive-full-or-lost")
 PROBLEM(compaction_failing, WARNING, ALARM_COMPACTION_FAILING, "TidegateCompactionFailing",
     "Compaction failed on these participants in the last minutes, so reads get slower.",
-    "Their logs have the cause, usually a lack of disk space. The warning ends within three minutes of the last failure.",
+    "Remove the cause that each entry or the participant's log names; compaction is retried by itself. The warning ends within three minutes of the last failure.",
     "problems.md#tidegatecompactionfailing")
 PROBLEM(tablets_too_large, WARNING, 0, "",
     "These tables have tablets above 8 GiB, which are slow to compact, repair and move.",

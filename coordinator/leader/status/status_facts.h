@@ -19,8 +19,8 @@ struct node_facts {
     uint64_t disk_free_bytes;
     uint32_t alarms; /* enum alarm */
     enum slow_cause slow;
-    bool has_stalled_work;
-    bool has_crashed; /* recently; known even if the node is no longer online */
+    bool has_stalled_work, has_failing_work;
+    bool has_crashed, keeps_being_killed; /* recently; known even if the node is no longer online */
     /* Coordinators only. */
     bool votes, is_lagging, has_wrong_clock, has_diverged;
     bool is_state_disputed; /* it differs from another, and no majority agrees */
@@ -48,8 +48,8 @@ struct object_facts {
     /* Oversized tablets only, which also have a name. */
     uint32_t buckets; /* to recommend */
     char partition[NAME_BYTES];
-    /* Work that crashed a node, makes no progress or is quarantined. `name` and `detail` describe it. */
-    bool has_crashed, is_stalled, is_quarantined;
+    /* Work that crashed a node, makes no progress, fails or is quarantined. `name` and `detail` describe it. */
+    bool has_crashed, is_stalled, fails_to_compact, is_quarantined;
     /* Transactions and jobs only. */
     char *name;         /* owned: an id or a name */
     char *label;        /* owned; of a transaction, or NULL */

@@ -82,9 +82,11 @@ static void judge_node(struct report *report, const struct node_facts *node, uin
     add_if(report, node->lacks_zone || node->is_critical_voter, PROBLEM_zone_loss_stops_loads,
            coordinator, participant);
     add_if(report, node->has_crashed, PROBLEM_recent_crashes, coordinator, participant);
+    add_if(report, node->keeps_being_killed, PROBLEM_nodes_killed, coordinator, participant);
     if (!node->is_online)
         return;
     add_if(report, node->has_stalled_work, PROBLEM_work_stalled, coordinator, participant);
+    add_if(report, node->has_failing_work, PROBLEM_compaction_failing, coordinator, participant);
     add_if(report, node->is_full && (alarms & ALARM_STORE_FULL) == 0, PROBLEM_disk_full,
            coordinator, participant);
     /* If the leader's log is the old one, that coordinator must not be replaced. */
@@ -228,6 +230,7 @@ static void judge_object(struct report *report, const struct object_facts *objec
     add_object_if(report, object->is_quarantined, PROBLEM_work_quarantined, object, NULL);
     add_object_if(report, object->has_crashed, PROBLEM_recent_crashes, object, NULL);
     add_object_if(report, object->is_stalled, PROBLEM_work_stalled, object, NULL);
+    add_object_if(report, object->fails_to_compact, PROBLEM_compaction_failing, object, NULL);
     add_object_if(report, object->has_failed, PROBLEM_load_job_failed, object, NULL);
 }
 

@@ -186,6 +186,9 @@ static bool collect_participants(struct status_source *source, const struct part
             .disk_free_bytes = health != NULL ? health->disk_free_bytes : 0,
             .alarms = health != NULL ? health->alarms : 0,
             .has_stalled_work = health != NULL && health->activities.stall_count > 0,
+            .has_failing_work = health != NULL && health->activities.failure_count > 0,
+            .keeps_being_killed =
+                activity_has_repeated_kills(activities_of_participant(source, info->node)),
             .has_crashed =
                 activity_has_recent_crash(activities_of_participant(source, info->node))};
         struct node_facts *old = &facts->participants[i];
@@ -203,7 +206,8 @@ static bool collect_participants(struct status_source *source, const struct part
         node.silent_s = health_heartbeat_age_ms(source->context->health, info->node, now_ms) / 1000;
         changed |= old->id != node.id || old->is_online != node.is_online ||
                    old->is_full != node.is_full || old->has_crashed != node.has_crashed ||
-                   old->has_stalled_work != node.has_stalled_work;
+                   old->has_stalled_work != node.has_stalled_work ||
+                   old->has_failing_work != node.has_failing_work;
         *old = node;
     }
     return changed;
@@ -831,8 +835,10 @@ static void collect_activities(struct status_source *source, const struct state 
             activities_of_participant(source, (node_id)facts->participants[i].id);
 
         activity_each_crash(state, node, add_activity, source);
-        if (facts->participants[i].is_online)
-            activity_each_stall(state, node, add_activity, source);
+        if (!facts->participants[i].is_online)
+            continue;
+        activity_each_stall(state, node, add_activity, source);
+        activity_each_failure(state, node, add_activity, source);
     }
 }
 

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/failpoint.h"
 #include "common/base/knob.h"
 #include "participant/storage/compact/garbage.h"
 #include "participant/storage/compact/run_builder.h"
@@ -875,6 +876,7 @@ static int cluster(struct compaction *work, uint32_t *rowsets)
 
 int compaction_merge(struct compaction *work, struct merge_plan plan)
 {
+    FAILPOINT("compact.before_merge");
     if (plan.may_freeze)
         return merge_or_freeze(work, plan);
     uint32_t count = plan.clusters ? CLUSTERING_ROWSETS_MAX : plan.count;

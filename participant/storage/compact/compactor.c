@@ -92,6 +92,7 @@ static void forget(struct compactor *c, struct tablet_work *tablet)
     c->stats.reclaimable_bytes -= tablet->report.reclaimable_bytes;
     HASH_DEL(c->tablets, tablet);
     retention_close(&tablet->offered);
+    free(tablet->failure);
     free(tablet);
 }
 
@@ -198,12 +199,17 @@ static void record_result(struct compactor *c, struct tablet_work *tablet, enum 
     if (err == 0 || err == TG_STALE || waiting || err == TG_CANCELED ||
         tablet_set_was_dropped(c->options.tablets, &work->state))
         return;
+    const char *reason = work->msg.text[0] != 0 ? work->msg.text : tg_strerror(err);
     c->stats.failures++;
+    if (backoff > RETRY_MIN_MS) {
+        free(tablet->failure);
+        tablet->failure = tg_must_strdup(reason);
+        tablet->failed_kind = kind;
+    }
     tablet->backoff_ms[kind] = MIN(backoff, RETRY_MAX_MS);
     tablet->retry_at_ms[kind] = clock_monotonic_ms(c->options.clock) + tablet->backoff_ms[kind];
     log_warn("compact", "%s_failed tablet=%lu error=%s reason=%s", work_names[kind], tablet->id,
-             tg_err_name(err),
-             log_quote(work->msg.text[0] != 0 ? work->msg.text : tg_strerror(err)));
+             tg_err_name(err), log_quote(reason));
 }
 
 static void add_work(struct work_totals *totals, uint64_t bytes_in, uint64_t bytes_out)
@@ -244,6 +250,14 @@ static struct compaction begin_work(struct compactor *c, tablet_id tablet)
 
     tablet_set_state(c->options.tablets, tablet, &work.state);
     return work;
+}
+
+/* A step is an activity of its own, or else a visit that finds nothing due would clear it as a suspect. */
+static struct activity step_of(const struct compaction *work, enum work_kind kind)
+{
+    return activity_with_action(
+        activity_of_tablet(ACTIVITY_COMPACTION, work->state.table, work->state.tablet),
+        work_names[kind]);
 }
 
 static void prepare_flush(struct compaction *work)
@@ -418,7 +432,8 @@ static void raise_trim_mark(struct compactor *c, struct tablet_work *tablet,
         (merge_first && tablet->backoff_ms[WORK_FLUSH] + tablet->backoff_ms[WORK_MERGE] == 0))
         return;
     pthread_mutex_unlock(&c->lock);
-    int err = trim_mark_raise(work, mark);
+    int err;
+    RUN_ACTIVITY(step_of(work, WORK_MARK), err = trim_mark_raise(work, mark));
     pthread_mutex_lock(&c->lock);
     refresh_state(c, work);
     record_result(c, tablet, WORK_MARK, work, err);
@@ -484,7 +499,9 @@ static void pack_changelog(struct compactor *c, struct tablet_work *tablet, stru
     if (in_backoff(c, tablet, WORK_PACK))
         return;
     pthread_mutex_unlock(&c->lock);
-    int err = changelog_pack(c->options.tablets, &work->state, &stats);
+    int err;
+    RUN_ACTIVITY(step_of(work, WORK_PACK),
+                 err = changelog_pack(c->options.tablets, &work->state, &stats));
     pthread_mutex_lock(&c->lock);
     refresh_state(c, work);
     record_result(c, tablet, WORK_PACK, work, err);
@@ -523,7 +540,8 @@ static void run_merge(struct compactor *c, struct tablet_work *tablet, struct co
         return;
     }
     pthread_mutex_unlock(&c->lock);
-    int err = compaction_merge(work, plan);
+    int err;
+    RUN_ACTIVITY(step_of(work, WORK_MERGE), err = compaction_merge(work, plan));
     tablet_state_close(&work->state);
     pthread_mutex_lock(&c->lock);
     record_result(c, tablet, WORK_MERGE, work, err);
@@ -599,9 +617,7 @@ static void run_large_merge(void *data)
     uint64_t waiting;
 
     pthread_mutex_lock(&c->lock);
-    /* The action keeps a visit that ends meanwhile from clearing the merge as a suspect. */
-    RUN_ACTIVITY(activity_with_action(
-                     activity_of_tablet(ACTIVITY_COMPACTION, tablet->table, tablet->id), "merge"),
+    RUN_ACTIVITY(activity_of_tablet(ACTIVITY_COMPACTION, tablet->table, tablet->id),
                  run_merge(c, tablet, &large->work, large->plan));
     tablet->large_last = 0;
     if (large->ends_lag)

@@ -39,6 +39,8 @@ uint32_t compactor_backlog(struct compactor *compactor, uint32_t tail_min, uint3
 
 /* Adds a report for each of the heartbeat's tablets. May block to read a rowset's metadata. */
 void compactor_report(struct compactor *compactor, struct msg_heartbeat *heartbeat);
+/* Lists tables with a step that keeps failing. Waits for the compactor's lock. */
+void compactor_report_failures(struct compactor *compactor, struct activity_report *report);
 /* Notes the visible versions and queues the orders. Does not wait for the compactor. */
 void compactor_on_heartbeat_response(struct compactor *compactor,
                                      const struct msg_heartbeat_reply *response);

@@ -25,6 +25,8 @@ struct tablet_work {
     bool flushed; /* idle, with no flush due or running; only then may it become inactive */
     uint64_t backoff_ms[WORK_KINDS]; /* 0 unless the last attempt failed */
     uint64_t retry_at_ms[WORK_KINDS];
+    char *failure; /* why the last step failed, if that was not its first attempt; owned */
+    enum work_kind failed_kind;  /* of that step */
     uint64_t reader_deadline_ms; /* 0 unless readers are delaying a trim */
     version_t failed_merge;      /* its first version; later runs are merged during the backoff */
     bool model_known, keyed;     /* see learn_key_model */

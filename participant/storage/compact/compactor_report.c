@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the compactor reports in heartbeats and metrics. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -74,6 +75,26 @@ void compactor_report(struct compactor *c, struct msg_heartbeat *heartbeat)
 
     for (uint32_t i = 0; i < heartbeat->tablet_count; i++)
         report_tablet(c, heartbeat->tablets[i], &heartbeat->reports[heartbeat->report_count++]);
+}
+
+void compactor_report_failures(struct compactor *c, struct activity_report *report)
+{
+    pthread_mutex_lock(&c->lock);
+    for (const struct tablet_work *tablet = c->active;
+         tablet != NULL && report->failure_count < ACTIVITY_FAILURES_MAX; tablet = tablet->next) {
+        bool is_new = tablet->failure != NULL && tablet->backoff_ms[tablet->failed_kind] != 0;
+
+        for (uint32_t i = 0; i < report->failure_count; i++)
+            is_new = is_new && report->failures[i].activity.table != tablet->table;
+        if (!is_new)
+            continue;
+        struct activity_failure *failure = &report->failures[report->failure_count++];
+        failure->activity = activity_of_tablet(
+            tablet->failed_kind == WORK_FLUSH ? ACTIVITY_FLUSH : ACTIVITY_COMPACTION, tablet->table,
+            tablet->id);
+        snprintf(failure->reason, sizeof failure->reason, "%s", tablet->failure);
+    }
+    pthread_mutex_unlock(&c->lock);
 }
 
 /* ---- backlog ---- */

@@ -39,6 +39,14 @@ static void test_descriptions(void **state)
     assert_int_equal(strlen(activity_of_user(ACTIVITY_LOAD, name, name, name).db), 64);
 }
 
+static uint32_t list_running(struct activity_suspect running[ACTIVITY_SUSPECTS_MAX])
+{
+    uint32_t count;
+
+    activity_list_work(running, &count);
+    return count;
+}
+
 static void test_replaced_activity_is_listed(void **state)
 {
     struct activity_scope scope = {.activity =
@@ -47,17 +55,17 @@ static void test_replaced_activity_is_listed(void **state)
 
     (void)state;
     activity_enter(&scope, true);
-    assert_int_equal(activity_list_running(running), 0); /* it may be a commit */
+    assert_int_equal(list_running(running), 0); /* it may be a commit */
     activity_replace(
         activity_with_action(activity_of_user(ACTIVITY_STATEMENT, "u", "d", "t"), "SELECT"));
     IN_ACTIVITY(activity_of_tablet(ACTIVITY_GC, 2, 1),
                 expect_text(activity_current(), "garbage collection of tablet 1"));
     expect_text(activity_current(), "SELECT on d.t for user u");
-    assert_int_equal(activity_list_running(running), 1);
+    assert_int_equal(list_running(running), 1);
     expect_text(running[0].work, "SELECT on d.t for user u");
     activity_leave(&scope);
     assert_int_equal(activity_current().kind, ACTIVITY_NONE);
-    assert_int_equal(activity_list_running(running), 0);
+    assert_int_equal(list_running(running), 0);
 }
 
 static uint32_t stalls_after(uint32_t seconds)

@@ -135,8 +135,10 @@ static uint32_t count_suspects(void)
 static void expect_running(uint32_t count, uint32_t deaths_of_first)
 {
     struct activity_suspect running[ACTIVITY_SUSPECTS_MAX];
+    uint32_t running_count;
 
-    assert_int_equal(activity_list_running(running), count);
+    activity_list_work(running, &running_count);
+    assert_int_equal(running_count, count);
     assert_int_equal(running[0].deaths, deaths_of_first);
 }
 
@@ -170,8 +172,10 @@ static void test_another_tablet_does_not_clear_a_suspect(void **state)
 
     (void)state;
     activity_set_suspects(&suspect, 1);
-    RUN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 5, 51), expect_running(1, 0));
+    RUN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 5, 51), expect_running(1, 1));
+    RUN_ACTIVITY(activity_of_tablet(ACTIVITY_FLUSH, 6, 60), expect_running(1, 0));
     assert_int_equal(count_suspects(), 1);
+    expect_running(0, 1); /* it stays listed, so that a death in other work does not clear it */
 }
 
 static void test_partial_list_removes_nothing(void **state)

@@ -96,6 +96,8 @@ static void expect_problems_of_nodes(void)
     CASE(p[1].is_online = false, FINE " participant_down");
     CASE((c[1].has_crashed = true, c[1].is_online = false),
          FINE " coordinator_down recent_crashes");
+    CASE(p[1].keeps_being_killed = true, FINE " nodes_killed");
+    CASE(p[1].has_failing_work = true, FINE " compaction_failing");
     CASE(p[1].has_stalled_work = true, FINE " work_stalled");
     CASE((p[1].has_stalled_work = true, p[1].is_online = false), FINE " participant_down");
     CASE((p[1].lacks_zone = true, p[1].is_online = false),
