@@ -75,7 +75,7 @@ def test_directories_open_and_exports_continue(cluster, tmp_path, release):
         c.participants[0].kill()  # before the port of its exports becomes free
 
 
-@pytest.mark.parametrize("release", OPENED)
+@pytest.mark.parametrize("release", RELEASES)
 def test_backup_restores(cluster, tmp_path, release):
     sample = stored_sample.unpack(release, tmp_path)
     c = cluster(1, 1, tide.WAIT_VISIBLE, tide.WAIT_VISIBLE, tls=False)
