@@ -167,6 +167,7 @@ suite-lake: all
 	$${TIDEGATE_DEPS:-build/deps}/lake/venv/bin/python -m pytest tests/lake $(ARGS)
 
 suite-upgrade: setup-test all
+	scripts/setup upgrade
 	$(PYTHON) -m pytest tests/upgrade $(ARGS)
 
 suite-bare:

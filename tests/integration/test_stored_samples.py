@@ -86,3 +86,10 @@ def test_backup_restores(cluster, tmp_path, release):
 
     stored_sample.load_more(c, sample["more"])
     stored_sample.check_latest_rows(c, sample["after"])
+
+
+@pytest.mark.convention
+def test_upgrade_guide_gives_each_commit():
+    guide = (tide.SOURCE / "docs/operate/upgrading.md").read_text()
+    for release, commit in previous_release.COMMITS.items():
+        assert f"| {release} | `{commit[:8]}` |" in guide
