@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/base/private_dir.h"
+#include "common/proto/earlier_release.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/consensus/libraft_compat/raft_segment.h"
 #include "coordinator/consensus/raft_fsm.h"
@@ -56,19 +57,28 @@ static ssize_t read_newest_snapshot(DIR *dir, uint8_t *prefix, size_t size)
     return len;
 }
 
-/* Sets *data, unless it is known, to the feature level of a CLUSTER_INIT in the log entry. */
-static void find_initial_level(void *data, struct slice entry)
+struct levels {
+    uint32_t start; /* of the snapshot or of CLUSTER_INIT; 0 while unknown */
+    bool has_risen; /* the log raises the level */
+};
+
+/* Updates the levels from a log entry. Once `start` is known to be supported, nothing else matters. */
+static void find_levels(void *data, struct slice entry)
 {
-    uint32_t *level = data;
+    struct levels *levels = data;
     struct batch_header header = {0};
     struct command command;
     struct cursor in;
 
     cursor_init(&in, entry.data, entry.len);
     batch_decode_header(&in, &header);
-    for (uint32_t i = 0; i < header.count && in.err == 0 && *level == 0; i++) {
-        if (command_read(&in, &command, NULL) == 0 && command.type == COMMAND_CLUSTER_INIT)
-            *level = command_initial_level(&command.cluster_init);
+    for (uint32_t i = 0; i < header.count && in.err == 0 && levels->start < FEATURE_LEVEL_MIN;
+         i++) {
+        const bool is_read = command_read(&in, &command, NULL) == 0;
+
+        if (is_read && command.type == COMMAND_CLUSTER_INIT && levels->start == 0)
+            levels->start = command_initial_level(&command.cluster_init);
+        levels->has_risen |= is_read && command.type == COMMAND_RAISE_FEATURE_LEVEL;
         command_close(&command);
     }
 }
@@ -77,7 +87,7 @@ static void find_initial_level(void *data, struct slice entry)
  * The state machine checks the level again, for what a leader sends later. */
 static int check_raft_dir(const char *raft_dir, struct tg_errmsg *msg)
 {
-    uint32_t level = 0;
+    struct levels levels = {0};
     uint8_t prefix[256];
     DIR *dir = opendir(raft_dir);
 
@@ -85,12 +95,13 @@ static int check_raft_dir(const char *raft_dir, struct tg_errmsg *msg)
         return 0;
     ssize_t len = dir != NULL ? read_newest_snapshot(dir, prefix, sizeof prefix) : -1;
     int err = len < 0 ? tg_fail(msg, TG_IO, "%s", strerror(errno))
-                      : raft_fsm_check_format(slice_of(prefix, (size_t)len), &level, msg);
+                      : raft_fsm_check_format(slice_of(prefix, (size_t)len), &levels.start, msg);
     if (dir != NULL)
         closedir(dir);
-    if (err == 0 && level == 0)
-        err = raft_dir_visit_log(raft_dir, find_initial_level, &level, msg);
-    if (err == 0 && level != 0 && state_check_replay_level(level, msg) != 0)
+    if (err == 0 && levels.start < FEATURE_LEVEL_MIN)
+        err = raft_dir_visit_log(raft_dir, find_levels, &levels, msg);
+    if (err == 0 && levels.start != 0 &&
+        earlier_release_check_replay(levels.start, levels.has_risen, msg) != 0)
         return tg_wrap(msg, TG_UNSUPPORTED, "could not use \"%s\"", raft_dir);
     return err != 0 ? tg_wrap(msg, err, "could not read \"%s\"", raft_dir) : 0;
 }

@@ -12,6 +12,7 @@
 #include "common/base/readiness.h"
 #include "common/base/uuid.h"
 #include "common/net/log_throttle.h"
+#include "common/proto/earlier_release.h"
 #include "common/proto/message.h"
 
 enum {
@@ -239,9 +240,9 @@ static void on_registered(void *data, const struct rpc_reply *reply)
 
         tg_fail(&msg, TG_UNSUPPORTED,
                 "the cluster is at feature level %u, but this release needs level %d; run "
-                "release " PREVIOUS_RELEASE
-                " on all nodes, without hold_feature_level, until the level has risen",
-                response.feature_level, FEATURE_LEVEL_MIN);
+                "release %s on all nodes, without hold_feature_level, until the level has risen",
+                response.feature_level, FEATURE_LEVEL_MIN,
+                earlier_release_after(response.feature_level));
         fence(m, TG_UNSUPPORTED, msg.text);
         return;
     }

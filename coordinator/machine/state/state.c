@@ -3,6 +3,7 @@
 #include "coordinator/machine/state/state.h"
 
 #include "common/catalog/row_ttl.h"
+#include "common/proto/earlier_release.h"
 #include "common/types/time_zone.h"
 
 #include <malloc.h>
@@ -213,14 +214,8 @@ bool txn_has_publish_quorum(const struct state *state, const struct txn *txn, co
 
 int state_check_replay_level(uint32_t level, struct tg_errmsg *msg)
 {
-    if (level >= FEATURE_LEVEL_MIN)
-        return 0;
-    return tg_fail(msg, TG_UNSUPPORTED,
-                   "the Raft log would be replayed from feature level %u, but this release needs "
-                   "level %d; run release " PREVIOUS_RELEASE " on this coordinator until it has "
-                   "taken a snapshot at level %d; see \"A coordinator refuses its log\" in "
-                   "docs/operate/upgrading.md",
-                   level, FEATURE_LEVEL_MIN, FEATURE_LEVEL_MIN);
+    /* data_dir_open has checked the stored log, so this is from a leader, whose level has risen. */
+    return earlier_release_check_replay(level, true, msg);
 }
 
 int state_check_node_level(const struct state *state, uint32_t level, struct tg_errmsg *msg)

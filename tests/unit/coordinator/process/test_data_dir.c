@@ -71,7 +71,8 @@ static void write_segment(struct test_dir *dir, const char *name, struct state_b
     buf_clear(&b->log);
 }
 
-static bool is_refused(const struct test_dir *dir)
+/* Checks that a refusal names `release` as the one to run. */
+static bool is_refused_for(const struct test_dir *dir, const char *release)
 {
     char raft_dir[DATA_DIR_RAFT_BYTES];
     struct tg_errmsg msg;
@@ -79,8 +80,13 @@ static bool is_refused(const struct test_dir *dir)
     const int err = data_dir_open(dir->path, &lock, raft_dir, &msg);
 
     close(lock);
-    assert_true(err == 0 || strstr(msg.text, "run release " PREVIOUS_RELEASE) != NULL);
+    assert_true(err == 0 || strstr(msg.text, release) != NULL);
     return err != 0;
+}
+
+static bool is_refused(const struct test_dir *dir)
+{
+    return is_refused_for(dir, "run release 0.");
 }
 
 static void write_snapshot(struct test_dir *dir, const char *name, uint32_t level)
@@ -124,6 +130,29 @@ static void test_replay_must_begin_at_a_supported_level(void **state)
     assert_true(is_refused(dir)); /* libraft ignores a snapshot without metadata */
     test_dir_write(dir, "raft/snapshot-1-10-1.meta", "m", 1);
     assert_false(is_refused(dir));
+}
+
+/* 0.2.0 cannot run a cluster that has reached level 3, and 0.4.0 needs a snapshot at that level. */
+static void test_refusal_names_the_next_release(void **state)
+{
+    const struct command raise = {.type = COMMAND_RAISE_FEATURE_LEVEL, .feature_level.level = 3};
+    struct test_dir *dir = *state;
+    struct state_builder b;
+
+    assert_false(is_refused(dir));
+    state_builder_init_at(&b, 1);
+    write_segment(dir, "raft/1-1", &b, 0);
+    assert_true(is_refused_for(dir, "run release 0.2.0"));
+    assert_int_equal(state_builder_apply(&b, &raise), 0);
+    write_segment(dir, "raft/open-1", &b, 0);
+    assert_true(is_refused_for(dir, "run release 0.3.0"));
+    state_builder_close(&b);
+
+    test_dir_write(dir, "raft/snapshot-1-9-1.meta", "m", 1);
+    for (uint32_t level = 1; level <= 3; level++) {
+        write_snapshot(dir, "raft/snapshot-1-9-1", level);
+        assert_true(is_refused_for(dir, level < 3 ? "run release 0.3.0" : "run release 0.4.0"));
+    }
 }
 
 static void test_unreadable_lock_fails(void **state)
@@ -195,6 +224,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_unreadable_lock_fails, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_replay_must_begin_at_a_supported_level, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(test_refusal_names_the_next_release, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_join_nonce_is_stable, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_lock_is_exclusive, set_up, tear_down),
     };
