@@ -65,13 +65,18 @@ def create_table(
 ) -> None:
     """Makes the table and its database, unless they exist."""
     statement = create_statement(name, columns, layout)
+    if _lacks_database(http, name):  # asking first, because the server logs a refused statement
+        create = f"CREATE DATABASE IF NOT EXISTS {identifier(name.db)}"
+        execute(http, create, None, is_idempotent=True)
+    execute(http, statement, None, is_idempotent=True)
+
+
+def _lacks_database(http: Transport, name: TableName) -> bool:
     try:
-        execute(http, statement, None, is_idempotent=True)
+        describe(http, name)
     except RequestError as error:
-        if error.cause != "UNKNOWN_DATABASE":
-            raise
-        for text in f"CREATE DATABASE IF NOT EXISTS {identifier(name.db)}", statement:
-            execute(http, text, None, is_idempotent=True)
+        return error.cause == "UNKNOWN_DATABASE"
+    return False
 
 
 def check_layout(http: Transport, name: TableName, table: Any, layout: Layout) -> None:
