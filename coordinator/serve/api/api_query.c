@@ -16,6 +16,13 @@
 #include "sql/parser/variables.h"
 #include "sql/select/result_encoder.h"
 
+/* The values of the parameter `format`. Only the rows of a query have any other than JSON. */
+static const struct {
+    const char *name, *content_type;
+} FORMATS[] = {[SQL_ROWS_JSON] = {"json", API_JSON},
+               [SQL_ROWS_ARROW] = {"arrow", "application/vnd.apache.arrow.stream"},
+               [SQL_ROWS_CSV] = {"csv_with_names", "text/csv; charset=utf-8"}};
+
 /* Lives as long as the exchange. */
 struct http_statement {
     struct api_request *request;
@@ -66,11 +73,23 @@ static void on_drain(void *data)
         sql_call_resume(s->call);
 }
 
+static bool is_json(const struct http_statement *s)
+{
+    return s->session.encoding == SQL_ROWS_JSON;
+}
+
+static const char *content_type(const struct http_statement *s)
+{
+    return FORMATS[s->session.encoding].content_type;
+}
+
 static void on_columns(void *data, const struct sql_column *columns, uint32_t count)
 {
     struct http_statement *s = data;
     struct buf *out = &s->unsent;
 
+    if (!is_json(s))
+        return;
     buf_append_str(out,
                    "{\"msg\":\"success\",\"code\":0,\"data\":{\"type\":\"result_set\",\"meta\":[");
     for (const struct sql_column *c = columns; c < columns + count; c++) {
@@ -87,7 +106,7 @@ static bool on_rows(void *data, struct slice rows)
 {
     struct http_statement *s = data;
     struct http_exchange *exchange = s->request->exchange;
-    const size_t comma = s->has_rows ? 0 : 1;
+    const size_t comma = s->has_rows || !is_json(s) ? 0 : 1;
 
     s->has_rows = true;
     if (!http_exchange_reserve(exchange, s->unsent.len + rows.len))
@@ -98,11 +117,17 @@ static bool on_rows(void *data, struct slice rows)
         return true;
     }
     if (!s->is_streaming)
-        http_exchange_stream_begin(exchange, 200, API_JSON, NULL, on_drain, s);
+        http_exchange_stream_begin(exchange, 200, content_type(s), NULL, on_drain, s);
     s->is_streaming = true;
     http_exchange_hold(exchange, s->body.capacity);
+    /* A reader of Arrow takes the end of its input between two messages for that of the result. */
+    const size_t held = s->session.encoding == SQL_ROWS_ARROW ? 1 : 0;
+    const uint8_t last = s->unsent.data[s->unsent.len - 1];
+
+    s->unsent.len -= held;
     http_exchange_stream_take(exchange, &s->unsent);
     buf_close(&s->unsent);
+    buf_append(&s->unsent, &last, held);
     return !http_exchange_stream_full(exchange);
 }
 
@@ -146,14 +171,15 @@ static void end_result(struct http_statement *s, uint64_t time_ms)
 {
     struct http_exchange *exchange = s->request->exchange;
 
-    buf_printf(&s->unsent, "],\"status\":{},\"time\":%" PRIu64 "},\"count\":0}", time_ms);
+    if (is_json(s))
+        buf_printf(&s->unsent, "],\"status\":{},\"time\":%" PRIu64 "},\"count\":0}", time_ms);
     if (s->unsent.err != 0) {
         fail(s, s->unsent.err, tg_strerror(s->unsent.err));
     } else if (s->is_streaming) {
         http_exchange_stream_write(exchange, s->unsent.data, s->unsent.len);
         http_exchange_stream_end(exchange);
     } else {
-        http_exchange_respond(exchange, 200, API_JSON, NULL, s->unsent.data, s->unsent.len);
+        http_exchange_respond(exchange, 200, content_type(s), NULL, s->unsent.data, s->unsent.len);
     }
 }
 
@@ -217,6 +243,19 @@ static void parse_precommit(struct api_request *request, struct sql_session *ses
         http_query_fail(query, "parameter label needs its database in the URL; or give txn_id");
 }
 
+/* Errors are left in `query`. */
+static enum sql_encoding parse_format(struct http_query *query)
+{
+    char name[32] = "json";
+
+    http_query_text(query, "format", name, sizeof name);
+    for (size_t i = 0; i < sizeof FORMATS / sizeof *FORMATS; i++)
+        if (FORMATS[i].name != NULL && strcmp(FORMATS[i].name, name) == 0)
+            return (enum sql_encoding)i;
+    http_query_fail(query, "parameter format must be json, arrow or csv_with_names");
+    return SQL_ROWS_JSON;
+}
+
 static void start(struct http_statement *s)
 {
     struct api_request *request = s->request;
@@ -239,6 +278,7 @@ static void start(struct http_statement *s)
     if (session->time_zone[0] == ' ')
         session->time_zone[0] = '+'; /* it was not escaped in the URL */
     parse_precommit(request, session);
+    session->encoding = parse_format(&request->query);
     variables_set_cluster_zone(session, sql_cluster_zone(request->frontend));
     if (api_request_check_params(request) &&
         api_request_copy_name(request, session->db, sizeof session->db, request->db))

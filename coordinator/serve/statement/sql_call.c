@@ -17,8 +17,8 @@
 #include "coordinator/serve/statement/sql_lenient.h"
 #include "coordinator/serve/statement/sql_local.h"
 #include "coordinator/serve/statement/transaction_call.h"
+#include "formats/result/sql_result.h"
 #include "sql/parser/variables.h"
-#include "sql/select/result_encoder.h"
 #include "sql/select/session_values.h"
 
 enum { FETCH_TIMEOUT_MS = SQL_FETCH_WAIT_MS + 18000, PARTICIPANTS_TRIED_MAX = 4 };
@@ -70,7 +70,7 @@ struct sql_call {
     uint32_t result_set_count;
     struct buf result_sets[SQL_TABLES_MAX];
     struct sql_local_filter *filters;
-    struct result_encoder encoder;
+    struct sql_result output;
     size_t delivered; /* bytes of its rows */
 };
 
@@ -101,7 +101,7 @@ static void finish(struct sql_call *call, struct sql_outcome outcome)
     free(call->filters);
     loop_timer_close(call->check);
     buf_close(&call->input);
-    result_encoder_close(&call->encoder);
+    sql_result_close(&call->output);
     sql_statement_close(&call->statement);
     sql_context_close(&call->ctx);
     if (call->held > 0)
@@ -187,7 +187,7 @@ static void on_leader_reply(void *data, const struct rpc_reply *response)
 
 static enum query_dialect dialect_of(const struct sql_session *session)
 {
-    if (session->encoding == SQL_ROWS_JSON)
+    if (session->encoding != SQL_ROWS_MYSQL)
         return DIALECT_DORIS;
     return variables_number(session, "sql_quote_show_create") != 0 ? DIALECT_DUMP : DIALECT_MYSQL;
 }
@@ -220,7 +220,7 @@ static void run_on_leader(struct sql_call *call, rpc_done *done)
         }
     }
     /* Connectors send "information_schema" over HTTP to mean no default database. */
-    if (call->open.session.encoding != SQL_ROWS_JSON ||
+    if (call->open.session.encoding == SQL_ROWS_MYSQL ||
         strcmp(call->open.session.db, "information_schema") != 0)
         memcpy(request.db, call->open.session.db, sizeof request.db);
     ask_leader(call, &request, done);
@@ -566,14 +566,14 @@ static void submit(struct sql_call *call, void (*work)(void *data), const char *
     }
 }
 
-/* The MySQL port handles rows one by one, and a join can make millions. JSON is only copied. */
+/* The MySQL port handles rows one by one, and a join can make millions. Others are only copied. */
 static struct slice next_rows(struct sql_call *call)
 {
     enum { PIECE_BYTES = 64 * 1024 };
-    const struct buf *rows = &call->encoder.rows;
+    const struct buf *rows = &call->output.encoder.rows;
     const size_t start = call->delivered;
 
-    if (call->open.session.encoding == SQL_ROWS_JSON)
+    if (call->open.session.encoding != SQL_ROWS_MYSQL)
         call->delivered = rows->len;
     while (call->delivered < MIN(rows->len, start + PIECE_BYTES))
         call->delivered += sizeof(uint32_t) + load_u32le(rows->data + call->delivered);
@@ -587,9 +587,9 @@ static void on_executed(struct loop_call *step)
 
     if (finish_if_stopped(call))
         return;
-    deliver(call, call->encoder.columns,
-            call->result == DELIVERING ? 0 : call->encoder.column_count, next_rows(call));
-    if (call->delivered < call->encoder.rows.len)
+    deliver(call, call->output.encoder.columns,
+            call->result == DELIVERING ? 0 : call->output.encoder.column_count, next_rows(call));
+    if (call->delivered < call->output.encoder.rows.len)
         post(call, on_executed);
     else
         finish(call, (struct sql_outcome){0});
@@ -599,9 +599,10 @@ static void on_executed(struct loop_call *step)
 static void execute(void *data)
 {
     struct sql_call *call = data;
-    const struct sql_output output = result_encoder_output(&call->encoder);
+    const struct sql_output output = sql_result_output(&call->output);
 
     sql_local_run(&call->ctx, &call->statement, call->result_sets, &output);
+    sql_result_finish(&call->output);
     post(call, on_executed);
 }
 
@@ -765,7 +766,7 @@ static void list_process(struct sql_call *call)
 {
     static const struct process_ops OPS = {describe, kill_call};
 
-    if (call->open.session.encoding != SQL_ROWS_JSON)
+    if (call->open.session.encoding == SQL_ROWS_MYSQL)
         return;
     call->process =
         (struct process){.ops = &OPS,
@@ -877,7 +878,7 @@ struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_sess
                                      .env.random = random_system(),
                                      .memory = frontend->options.sql_memory,
                                      .stop = &call->canceled};
-    call->encoder.ctx = &call->ctx;
+    call->output.encoder.ctx = &call->ctx;
     record_encode(sql_session_record, session, &copy);
     if (sql_check(&call->ctx, copy.err))
         sql_check(&call->ctx,
