@@ -319,6 +319,7 @@ void stored_load_describe(const struct stored_load *stored, struct tg_errmsg *ms
 PART_DEFINE(stored_load, STORED_LOAD_FIELDS);
 PART_DEFINE(committed_table, COMMITTED_TABLE_FIELDS);
 MESSAGE_DEFINE(msg_txn_begin, MSG_TXN_BEGIN_FIELDS);
+PART_DEFINE(wanted_partitions, WANTED_PARTITIONS_FIELDS);
 PART_DEFINE(load_plan_tablet, LOAD_PLAN_TABLET_FIELDS, .validate = validate_load_plan_tablet);
 PART_DEFINE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
 MESSAGE_DEFINE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS,

@@ -32,6 +32,14 @@ enum backlog_action {
     BACKLOG_IGNORE /* admit, and without the delay */
 };
 
+/* The partitions that are enough for a running load: those that can hold a key in [from, to), and those
+ * that it has already. If `to` is empty, it needs all. */
+#define WANTED_PARTITIONS_FIELDS(F)         \
+    F(BUF(PARTITION_KEY_BYTES_MAX), from)   \
+    F(BUF(PARTITION_KEY_BYTES_MAX + 1), to) \
+    F(LIST(UINT(partition_id), known_count, PARTITIONS_MAX), known) /* ascending */
+RECORD_DECLARE(wanted_partitions, WANTED_PARTITIONS_FIELDS);
+
 #define MSG_TXN_BEGIN_FIELDS(F)                                                              \
     /* The idempotency key: the participant, its epoch and a counter within it. */           \
     F(UINT(node_id), node)                                                                   \
@@ -53,7 +61,8 @@ enum backlog_action {
     F(ADDED(UINT(uint32_t)), hold_ms_max) /* how much longer a rebucketing may defer it */   \
     F(ADDED(CHARS(COMMIT_COMMENT_MAX + 1)), comment)                                         \
     F(ADDED(CHARS(INPUT_DIGEST_BYTES)), input_digest)                                        \
-    F(ADDED(BOOL), is_replayable) /* with `join` */
+    F(ADDED(BOOL), is_replayable)               /* with `join` */                            \
+    F(ADDED(RECORD(wanted_partitions)), wanted) /* with all_partitions; the plan may omit others */
 MESSAGE_DECLARE(msg_txn_begin, MSG_TXN_BEGIN_FIELDS);
 
 #define LOAD_PLAN_TABLET_FIELDS(F)                                                             \

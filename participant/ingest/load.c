@@ -43,6 +43,7 @@ _Static_assert(CALL_MS >= 2 * TXN_BEGIN_DELAY_MS_MAX, "a delayed begin must not 
 /* The worker's request for more partitions. It waits while the loop asks the leader. */
 struct plan_fetch {
     const struct partition_map *create;
+    const struct wanted_partitions *wanted;
     struct msg_txn_begin_reply *plan;
     struct completion done;
 };
@@ -481,10 +482,11 @@ static void on_fetch_posted(struct loop_call *post)
 
 /* Called by the row pipeline. An error message is in pipeline.msg. */
 static int fetch_plan(void *data, const struct partition_map *create,
-                      struct msg_txn_begin_reply *plan)
+                      const struct wanted_partitions *wanted, struct msg_txn_begin_reply *plan)
 {
     struct load *load = data;
-    struct plan_fetch fetch = {.create = create, .plan = plan, .done = COMPLETION_INIT};
+    struct plan_fetch fetch = {
+        .create = create, .wanted = wanted, .plan = plan, .done = COMPLETION_INIT};
 
     if (load->pipeline.on_loop)
         return TG_BUSY;
@@ -522,6 +524,7 @@ static struct msg_txn_begin make_begin(const struct load *load)
     if (load->state == EXTENDING) {
         message.planned_table = load->pipeline.plan.table;
         message.create = *load->fetch->create;
+        message.wanted = *load->fetch->wanted;
     }
     return message;
 }

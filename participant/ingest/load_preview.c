@@ -20,8 +20,9 @@ struct stages {
 };
 
 static int refuse_fetch(void *data, const struct partition_map *create,
-                        struct msg_txn_begin_reply *plan)
+                        const struct wanted_partitions *wanted, struct msg_txn_begin_reply *plan)
 {
+    (void)wanted;
     struct load_preview *preview = data;
 
     (void)create;

@@ -265,7 +265,7 @@ static void merge_plan(struct msg_txn_begin_reply *plan, struct msg_txn_begin_re
     struct partition_map old = plan->partitions;
     plan->partitions.count = fetched->partitions.count;
     plan->partitions.list = fetched->partitions.list;
-    plan->has_more_partitions = false;
+    plan->has_more_partitions = fetched->has_more_partitions;
     fetched->partitions = old;
     record_close(partition_ranges_record, &plan->kept);
     plan->kept = fetched->kept;
@@ -273,11 +273,49 @@ static void merge_plan(struct msg_txn_begin_reply *plan, struct msg_txn_begin_re
     merge_nodes(plan, fetched);
 }
 
-static int extend_plan(struct partitioner *p, const struct partition_map *create)
+/* Asks for only the span of the rows that lack a partition, so that a load into an old partition does not
+ * cost as much as the table has. Leaves *wanted empty, which means all, if that cannot be expressed. */
+static void want_missing(struct partitioner *p, const struct row_batch *batch,
+                         struct wanted_partitions *wanted)
+{
+    const struct partition_map *map = &p->plan->partitions;
+
+    for (uint32_t i = 0; i < batch->count; i++) {
+        const uint32_t row = row_at(batch, i);
+
+        if (p->partitions[row] != NO_PARTITION)
+            continue;
+        const struct slice key = key_of(p, batch, row);
+        if (wanted->to.len == 0 || slice_compare(key, buf_slice(&wanted->from)) < 0)
+            set_bound(&wanted->from, key);
+        if (slice_compare(key, buf_slice(&wanted->to)) > 0)
+            set_bound(&wanted->to, key);
+    }
+    buf_append_u8(&wanted->to, PARTITION_KEY_END);
+    wanted->known = tg_must_calloc(map->count + 1, sizeof *wanted->known);
+    for (; wanted->known_count < map->count; wanted->known_count++)
+        wanted->known[wanted->known_count] = map->list[wanted->known_count].id;
+    if (wanted->from.err != 0 || wanted->from.len > PARTITION_KEY_BYTES_MAX ||
+        wanted->to.err != 0 || wanted->to.len > PARTITION_KEY_BYTES_MAX + 1) {
+        record_close(wanted_partitions_record, wanted);
+        *wanted = (struct wanted_partitions){0};
+    }
+}
+
+/* A load that has to ask again is likely to write many partitions, so it then gets all. `batch` is NULL for a
+ * table without partition columns. */
+static int extend_plan(struct partitioner *p, const struct row_batch *batch,
+                       const struct partition_map *create)
 {
     struct msg_txn_begin_reply fetched = {0};
-    int err = p->fetch(p->ctx, create, &fetched);
+    struct wanted_partitions wanted = {0};
 
+    if (batch != NULL && !p->has_fetched)
+        want_missing(p, batch, &wanted);
+    p->has_fetched = true;
+    int err = p->fetch(p->ctx, create, &wanted, &fetched);
+
+    record_close(wanted_partitions_record, &wanted);
     partition_index_close(&p->index);
     partition_index_close(&p->kept);
     if (err == 0)
@@ -306,11 +344,12 @@ static int find_missing(struct partitioner *p, const struct row_batch *batch, st
                                               "partition; add one for the rest of its range",
                           create.list[0].name);
         if (err == 0 && !done) {
-            err = extend_plan(p, &create);
+            err = extend_plan(p, batch, &create);
             const bool found_kept_range =
                 create.count > 0 && partition_ranges_overlap(&p->plan->kept, &create.list[0]);
 
-            progress = p->plan->tablet_count > tablets || found_kept_range;
+            progress =
+                p->plan->tablet_count > tablets || found_kept_range || p->plan->has_more_partitions;
             done = err == 0 && look_up(p, batch);
         }
         partition_map_close(&create);
@@ -353,7 +392,7 @@ int partitioner_run(struct partitioner *p, struct row_batch *batch, const struct
 {
     if (p->plan->partitions.kind == PARTITION_NONE) /* a rebucketing may have hidden the only one */
         return p->plan->has_more_partitions && batch->count > 0
-                   ? extend_plan(p, &(struct partition_map){0})
+                   ? extend_plan(p, NULL, &(struct partition_map){0})
                    : 0;
     if (batch->rows > p->capacity) {
         free(p->partitions);

@@ -7,9 +7,10 @@
 #include "common/proto/msg_txn.h"
 #include "formats/convert/row_converter.h"
 
-/* Has the leader create these partitions, and decodes a plan with all of the table's partitions
+/* Has the leader create these partitions, and decodes a plan with at least the wanted ones
  * into *plan. Blocks. */
 typedef int partitioner_fetch(void *ctx, const struct partition_map *create,
+                              const struct wanted_partitions *wanted,
                               struct msg_txn_begin_reply *plan);
 
 struct partitioner {
@@ -27,6 +28,7 @@ struct partitioner {
     struct partition_index index;
     struct partition_index kept; /* of plan->kept */
     struct buf key;
+    bool has_fetched;
 };
 
 /* `names` is the partitions header, or NULL; with it the plan must be complete. Returns 0,

@@ -224,7 +224,8 @@ static void run_load(struct state_builder *builder, struct cursor *input)
         return;
     const struct txn *txn = txn_table_find(&builder->state.txns, builder->last.txn);
     msg_txn_begin_reply_init(&plan);
-    TG_CHECK(txn_plan_fill(&builder->state, txn, builder->last.rowset, true, &plan) == 0);
+    TG_CHECK(txn_plan_fill(&builder->state, txn, builder->last.rowset,
+                           &(struct wanted_partitions){0}, &plan) == 0);
     check_decodes(msg_txn_begin_reply_record, &plan);
     state_builder_done(builder, txn->id, builder->last.rowset, 1, ALL_SLOTS);
 }

@@ -55,12 +55,13 @@ struct txn_call {
     table_id table;            /* of a load */
     struct stored_load stored; /* by the transaction that has the label of a begin */
     uint64_t until_ms;         /* deadline of the wait */
-    bool waiting;         /* for VISIBLE or for admission; no proposal or search is in flight */
-    bool is_searching;    /* a load's begin whose label is being looked up in the archive */
-    bool delayed;         /* a begin that back-pressure has held back */
-    uint64_t arrived_ms;  /* of a begin */
-    bool all_partitions;  /* likewise */
-    uint32_t hold_ms_max; /* likewise */
+    bool waiting;        /* for VISIBLE or for admission; no proposal or search is in flight */
+    bool is_searching;   /* a load's begin whose label is being looked up in the archive */
+    bool delayed;        /* a begin that back-pressure has held back */
+    uint64_t arrived_ms; /* of a begin */
+    bool all_partitions; /* likewise */
+    struct wanted_partitions wanted; /* likewise; owned */
+    uint32_t hold_ms_max;            /* likewise */
     enum backlog_action on_backlog;
     /* Of a commit that waits for a reservation. */
     struct {
@@ -105,6 +106,7 @@ void txn_manager_set_precommit_timeout(struct txn_manager *m, uint64_t timeout_m
 static void free_call(struct txn_call *call)
 {
     command_close(&call->command);
+    record_close(wanted_partitions_record, &call->wanted);
     read_set_close(&call->message.reads);
     free(call);
 }
@@ -423,7 +425,8 @@ static void respond_to_begin(struct txn_call *call, const struct apply_result *r
             err = tg_fail(&msg, TG_TXN_ABORTED, "%s",
                           txn->reason != NULL ? txn->reason : "transaction is aborted");
         } else {
-            err = txn_plan_fill(state_of(call), txn, result->rowset, call->all_partitions, &reply);
+            err = txn_plan_fill(state_of(call), txn, result->rowset,
+                                call->all_partitions ? &call->wanted : NULL, &reply);
             tg_fail(&msg, err, "%s", err != 0 ? tg_strerror(err) : "");
         }
     }
@@ -583,6 +586,17 @@ static void copy_begin(const struct state *state, const struct msg_txn_begin *me
         message->timeout_ms != 0 ? message->timeout_ms : state->limits.prepare_timeout_ms;
 }
 
+/* Without memory for the copy, the load gets all partitions. */
+static void copy_wanted(const struct wanted_partitions *from, struct wanted_partitions *to)
+{
+    struct buf bytes = BUF_INIT;
+
+    record_encode(wanted_partitions_record, from, &bytes);
+    if (bytes.err != 0 || record_decode(wanted_partitions_record, buf_slice(&bytes), to) != 0)
+        *to = (struct wanted_partitions){0};
+    buf_close(&bytes);
+}
+
 void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *message,
                        txn_manager_done *done, void *data)
 {
@@ -607,6 +621,8 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
     call->respond = respond_to_begin;
     call->arrived_ms = clock_monotonic_ms(m->clock);
     call->all_partitions = message->all_partitions;
+    if (message->wanted.to.len > 0)
+        copy_wanted(&message->wanted, &call->wanted);
     call->on_backlog = message->commit_options.staged != 0 ? BACKLOG_IGNORE : message->on_backlog;
     call->hold_ms_max = message->hold_ms_max;
     if (message->create.count > 0)

@@ -48,8 +48,26 @@ static void add_tablet(const struct state *state, const struct tablet *tablet,
     }
 }
 
+/* Call it for ascending ids. *known is the position in wanted->known, and starts at 0. */
+static bool is_wanted(const struct wanted_partitions *wanted, uint32_t *known,
+                      const struct partition *partition)
+{
+    if (wanted->to.len == 0)
+        return true;
+    while (*known < wanted->known_count && wanted->known[*known] < partition->id)
+        ++*known;
+    return (*known < wanted->known_count && wanted->known[*known] == partition->id) ||
+           partition_overlaps(partition, buf_slice(&wanted->from), buf_slice(&wanted->to));
+}
+
+static bool is_recent(const struct table *table, const struct partition *partition)
+{
+    return partition->written != 0 && table->visible - partition->written < KNOB(RECENT_VERSIONS);
+}
+
+/* `wanted` is NULL unless the load has asked for partitions. */
 static int fill_tablets(const struct state *state, const struct table *table, partition_id staged,
-                        bool all, struct msg_txn_begin_reply *reply)
+                        const struct wanted_partitions *wanted, struct msg_txn_begin_reply *reply)
 {
     reply->tablets = tg_must_malloc((table->tablet_count + 1) * sizeof *reply->tablets);
     reply->nodes = tg_must_calloc(MIN(NODES_MAX, table->tablet_count * REPLICAS_MAX + 1),
@@ -58,11 +76,11 @@ static int fill_tablets(const struct state *state, const struct table *table, pa
         tg_must_calloc(table->distribution_count + 1, sizeof *reply->distribution);
     /* A load that does not ask for the source of a rebucketing cannot conflict with it. */
     bool unpartitioned = table->partitions.kind == PARTITION_NONE;
-    partition_id hidden = all ? 0 : rebucket_hidden(table);
-    all |= staged != 0 || unpartitioned || table->partitions.count == 1 ||
-           table->tablet_count <= KNOB(FULL_PLAN_TABLETS);
+    partition_id hidden = wanted != NULL ? 0 : rebucket_hidden(table);
+    const bool all = staged != 0 || unpartitioned || table->partitions.count == 1 ||
+                     table->tablet_count <= KNOB(FULL_PLAN_TABLETS);
     reply->partitions = partition_map_like(&table->partitions);
-    for (uint32_t i = 0; i < table->partitions.count; i++) {
+    for (uint32_t i = 0, known = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
 
         if (staged != 0 ? partition->id != staged : partition->dropped != 0)
@@ -70,9 +88,9 @@ static int fill_tablets(const struct state *state, const struct table *table, pa
         /* The load asks for it as if it were missing, which keeps it from being removed. */
         if (partition_is_provisional(partition) && reply->txn >= partition->wanted_below)
             continue;
-        if (partition->id == hidden ||
-            (!all && (partition->written == 0 ||
-                      table->visible - partition->written >= KNOB(RECENT_VERSIONS)))) {
+        const bool is_listed = all || (wanted != NULL ? is_wanted(wanted, &known, partition)
+                                                      : is_recent(table, partition));
+        if (partition->id == hidden || !is_listed) {
             reply->has_more_partitions = true;
             continue;
         }
@@ -101,7 +119,7 @@ static void fill_kept(const struct state *state, const struct table *table, bool
 }
 
 static int fill_table(const struct state *state, const struct table *table, partition_id staged,
-                      bool all_partitions, struct msg_txn_begin_reply *reply)
+                      const struct wanted_partitions *wanted, struct msg_txn_begin_reply *reply)
 {
     reply->table = table->id;
     reply->write_all = table->write_all;
@@ -109,7 +127,7 @@ static int fill_table(const struct state *state, const struct table *table, part
     reply->applied = state_log_point(state);
     reply->zones = state_table_zones(state, table);
     reply->schema = schema_share(&table->schema);
-    return fill_tablets(state, table, staged, all_partitions, reply);
+    return fill_tablets(state, table, staged, wanted, reply);
 }
 
 int txn_plan_fill_lease(const struct state *state, const struct load_lease *lease,
@@ -124,11 +142,11 @@ int txn_plan_fill_lease(const struct state *state, const struct load_lease *leas
     reply->load_no = 1;
     reply->placement_epoch = table->placement_epoch;
     fill_kept(state, table, false, false, reply);
-    return fill_table(state, table, 0, false, reply);
+    return fill_table(state, table, 0, NULL, reply);
 }
 
 int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id rowset,
-                  bool all_partitions, struct msg_txn_begin_reply *reply)
+                  const struct wanted_partitions *wanted, struct msg_txn_begin_reply *reply)
 {
     const struct txn_load *load = txn_find_load(txn, rowset);
     const struct table *table =
@@ -150,6 +168,6 @@ int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id ro
         reply->auto_end = range->end;
         reply->must_scan_keys = auto_increment_must_scan(table);
     }
-    fill_kept(state, table, load->commit_options.overwrite, all_partitions, reply);
-    return fill_table(state, table, load->commit_options.staged, all_partitions, reply);
+    fill_kept(state, table, load->commit_options.overwrite, wanted != NULL, reply);
+    return fill_table(state, table, load->commit_options.staged, wanted, reply);
 }

@@ -6,10 +6,10 @@
 #include "common/proto/msg_txn.h"
 #include "coordinator/machine/state/state.h"
 
-/* Fills an initialized reply for the load `rowset` of `txn`; the caller closes it. Returns 0,
- * TG_NOT_FOUND (the table was dropped) or TG_NOMEM. */
+/* Fills an initialized reply for the load `rowset` of `txn`; the caller closes it. `wanted` is NULL unless
+ * the load has asked for partitions. Returns 0, TG_NOT_FOUND (the table was dropped) or TG_NOMEM. */
 int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id rowset,
-                  bool all_partitions, struct msg_txn_begin_reply *reply);
+                  const struct wanted_partitions *wanted, struct msg_txn_begin_reply *reply);
 /* The same for the first load of a lease. Returns 0 or TG_NOMEM. */
 int txn_plan_fill_lease(const struct state *state, const struct load_lease *lease,
                         struct msg_txn_begin_reply *reply);

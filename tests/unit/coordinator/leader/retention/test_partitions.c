@@ -220,14 +220,26 @@ static void test_plan_of_large_table(void **state)
     assert_int_equal(state_builder_finish(&b, COMMAND_TXN_COMMIT, txn), 0);
     assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, txn, 7), 0);
     struct apply_result load = begin("b");
-    for (int all = 0; all < 2; all++) {
+    const struct partition *list = table()->partitions.list;
+    partition_id known[] = {list[3].id, list[501].id, list[900].id};
+    const struct wanted_partitions all = {0};
+    const struct wanted_partitions some = {.from = list[500].ranges->from,
+                                           .to = list[502].ranges->to,
+                                           .known_count = 3,
+                                           .known = known};
+    const struct {
+        const struct wanted_partitions *wanted;
+        uint32_t tablets;
+    } cases[] = {{NULL, 2}, {&some, 5}, {&all, 1096}};
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct msg_txn_begin_reply plan;
         msg_txn_begin_reply_init(&plan);
         assert_int_equal(txn_plan_fill(&b.state, txn_table_find(&b.state.txns, load.txn),
-                                       load.rowset, all, &plan),
+                                       load.rowset, cases[i].wanted, &plan),
                          0);
-        assert_int_equal(plan.tablet_count, all ? 1096 : 2);
-        assert_int_equal(plan.has_more_partitions, !all);
+        assert_int_equal(plan.tablet_count, cases[i].tablets);
+        assert_int_equal(plan.has_more_partitions, cases[i].wanted != &all);
         msg_txn_begin_reply_close(&plan);
     }
 }

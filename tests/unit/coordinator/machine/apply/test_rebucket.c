@@ -123,7 +123,7 @@ static void test_load_with_partial_plan_continues_in_new_tablets(void **state)
     struct apply_result load = start_load(false, false);
     msg_txn_begin_reply_init(&plan);
     assert_int_equal(
-        txn_plan_fill(&b.state, txn_table_find(&b.state.txns, load.txn), load.rowset, false, &plan),
+        txn_plan_fill(&b.state, txn_table_find(&b.state.txns, load.txn), load.rowset, NULL, &plan),
         0);
     assert_true(plan.tablet_count == 1 && plan.has_more_partitions);
     msg_txn_begin_reply_close(&plan);

@@ -273,9 +273,9 @@ static bool is_planned(struct apply_result load)
 {
     struct msg_txn_begin_reply plan = {0};
 
-    assert_int_equal(
-        txn_plan_fill(&b.state, txn_table_find(&b.state.txns, load.txn), load.rowset, true, &plan),
-        0);
+    assert_int_equal(txn_plan_fill(&b.state, txn_table_find(&b.state.txns, load.txn), load.rowset,
+                                   &(struct wanted_partitions){0}, &plan),
+                     0);
     const bool found = partition_by_name(&plan.partitions, "p") != NULL;
     msg_txn_begin_reply_close(&plan);
     return found;
