@@ -23,6 +23,7 @@
 #include "common/base/percent.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, PROBE_TIMEOUT_MS = 1000 };
+enum { TARGET_BYTES_MAX = 8000 /* of a read; beyond it, the parameters go into the body */ };
 enum { DOWNLOAD_BUFFER_BYTES = 64 * 1024, UPLOAD_BUFFER_BYTES = 256 * 1024 };
 
 struct request {
@@ -577,7 +578,8 @@ static int transfer_to_any(struct client *client, const char *target)
         if (client->request.headers_complete || err == TG_CANCELED || err == TG_NOMEM)
             return err;
         client->current = (client->current + 1) % client->address_count;
-        bool repeatable = nothing_sent(client, err) || strcmp(client->request.method, "GET") == 0;
+        bool repeatable = nothing_sent(client, err) || client->request.sink != NULL ||
+                          strcmp(client->request.method, "GET") == 0;
         if (!repeatable || tried == client->address_count)
             return err;
     }
@@ -672,8 +674,20 @@ int client_download(struct client *client, const char *target, client_sink *sink
 {
     struct request request = {
         .method = "GET", .sink = sink, .data = data, .reply = reply, .msg = msg};
+    const char *query = strchr(target, '?');
 
-    return perform(client, &request, target, NULL);
+    if (query == NULL || strlen(target) <= TARGET_BYTES_MAX)
+        return perform(client, &request, target, NULL);
+    char *path = strndup(target, (size_t)(query - target));
+    if (path == NULL)
+        return out_of_memory(msg);
+    request.method = "POST";
+    request.body = query + 1;
+    request.len = strlen(query + 1);
+    const int err =
+        perform(client, &request, path, "Content-Type: application/x-www-form-urlencoded\r\n");
+    free(path);
+    return err;
 }
 
 /* ---- envelopes ---- */

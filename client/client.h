@@ -81,7 +81,8 @@ int client_request(struct client *client, const char *method, const char *target
 int client_upload(struct client *client, const char *target, const char *headers,
                   client_source *source, void *data, struct http_reply *reply,
                   struct tg_errmsg *msg);
-/* Like client_request, for a GET whose rows are streamed to the sink. Error responses and JSON
+/* Like client_request, for a read whose rows are streamed to the sink. A long query is sent as a form.
+ * Error responses and JSON
  * envelopes are buffered in the reply instead. TG_CANCELED if the sink fails. */
 int client_download(struct client *client, const char *target, client_sink *sink, void *data,
                     struct http_reply *reply, struct tg_errmsg *msg);

@@ -14,8 +14,6 @@
 #include "formats/text/csv_splitter.h"
 
 enum { READ_BYTES = 1024 * 1024, UTF8_BYTES_MAX = 4, NAME_SHOWN_MAX = 200 };
-/* All names must fit into the 32 KiB of a request's headers, each with quotes and perhaps a number. */
-enum { NAMES_BYTES_MAX = 28 * 1024, NAME_EXTRA_BYTES = sizeof "`_1024`," - 1 };
 
 uint64_t survey_line_number(const struct survey *s, size_t at)
 {
@@ -114,12 +112,9 @@ static int add_column(struct survey *s, uint32_t field, struct slice given)
     if (column_name_is_valid(given) && !column_name_is_reserved(given) &&
         column_list_find(s->table, given) < 0)
         return column_list_add(s->table, given, slice_str(""), s->msg);
-    struct slice start = given;
-    if (!column_name_is_valid(given))
-        start.len = MIN(given.len, NAMES_BYTES_MAX / s->fields.count - NAME_EXTRA_BYTES);
-    column_name_derive(start, 0, name);
+    column_name_derive(given, 0, name);
     for (uint32_t number = field + 1; is_name_in_use(s, name); number++)
-        column_name_derive(start, number, name);
+        column_name_derive(given, number, name);
     return column_list_add(s->table, slice_str(name), given, s->msg);
 }
 

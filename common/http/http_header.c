@@ -14,6 +14,12 @@ enum {
     HTTP_CONTENT_LENGTH_DIGITS = 18  /* fits into 63 bits */
 };
 
+_Static_assert(HTTP_TARGET_BYTES_MAX == 8192 && HTTP_HEAD_BYTES_MAX == 262144,
+               "update the messages");
+static const char TARGET_TOO_LONG[] =
+    "request target too long: the limit is 8 KiB; POST the parameters of a read as a form";
+static const char HEAD_TOO_LARGE[] = "request headers too large: the limit is 256 KiB";
+
 /* ---- scan ---- */
 
 static int http_head_scan_fail(struct http_head_scan *scan, int err, int status, const char *reason)
@@ -53,7 +59,7 @@ int http_head_scan(struct http_head_scan *scan, const uint8_t *bytes, size_t len
                                        "control character in request headers");
         } else if (!scan->first_line_done &&
                    at >= HTTP_TARGET_BYTES_MAX + HTTP_REQUEST_LINE_OVERHEAD) {
-            return http_head_scan_fail(scan, TG_TOO_LARGE, 414, "request target too long");
+            return http_head_scan_fail(scan, TG_TOO_LARGE, 414, TARGET_TOO_LONG);
         } else if (scan->first_line_done) {
             while (at + 1 < limit && bytes[at + 1] >= ' ' && bytes[at + 1] < 0x7f)
                 at++; /* none of the checks above applies to the rest of a line's text */
@@ -61,7 +67,7 @@ int http_head_scan(struct http_head_scan *scan, const uint8_t *bytes, size_t len
         }
     }
     if (scan->at >= HTTP_HEAD_BYTES_MAX)
-        return http_head_scan_fail(scan, TG_TOO_LARGE, 431, "request headers too large");
+        return http_head_scan_fail(scan, TG_TOO_LARGE, 431, HEAD_TOO_LARGE);
     return TG_INCOMPLETE;
 }
 
@@ -173,7 +179,7 @@ static int http_head_parse_target(struct http_head *head, char *target, char *sp
                                   const char **reason)
 {
     if (strlen(target) > HTTP_TARGET_BYTES_MAX)
-        return http_head_fail(status, reason, 414, "request target too long");
+        return http_head_fail(status, reason, 414, TARGET_TOO_LONG);
     if (strncasecmp(target, "http://", 7) == 0 || strncasecmp(target, "https://", 8) == 0) {
         target += strcspn(target, "/") + 2;
         target += strcspn(target, "/?#");

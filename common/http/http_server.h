@@ -30,7 +30,9 @@
 #include "common/net/inbound.h"
 
 enum {
-    HTTP_HEAD_BYTES_MAX = 32 * 1024,
+    /* The headers `columns` and `jsonpaths` of a load can each have 1,024 names of 64 bytes, and as many
+     * bytes again for quotes and escapes. A connection holds only the bytes that it has received. */
+    HTTP_HEAD_BYTES_MAX = 2 * 1024 * 2 * 64,
     HTTP_HEADERS_MAX = 128,
     HTTP_TARGET_BYTES_MAX = 8 * 1024,
     /* Limits on discarding an unread body before the connection is closed. */

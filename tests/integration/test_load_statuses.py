@@ -78,7 +78,7 @@ def test_refusals_of_the_port(cluster):
     c = start(cluster, tls=True, coordinator=limit, participant=limit)
     for node in c.nodes():
         assert_refused(put_without_tls(node.http), "this port requires TLS")
-        long_header = {"columns": "k" + " " * 33000 + ",x"}
+        long_header = {"columns": "k" + " " * 2**18 + ",x"}
         assert_refused(post(node, STREAM_LOAD, headers=long_header), "headers too large")
         assert post(node, PLAIN_LOAD, headers=long_header).status == 431
 
@@ -167,7 +167,7 @@ def test_nginx_closes_the_connection_instead_of_sending_an_error(cluster, tmp_pa
         with pytest.raises(tide.NETWORK_ERRORS):
             put_without_tls(nginx.http)
         for headers in (
-            {"columns": "k" * 40000},
+            {"columns": "k" * 300_000},
             {"Content-Length": "x"},
             {"Transfer-Encoding": "x"},
         ):

@@ -687,6 +687,16 @@ def test_table_with_too_many_columns(m):
     assert m.sync() == {"w"}
 
 
+def test_most_columns_with_longest_names(m):
+    names = [f"c{i:04}".ljust(63, "_") for i in range(1024)]
+    m.source(f"CREATE TABLE w ({' int, '.join(names)} int, PRIMARY KEY ({names[0]}))")
+    m.source("INSERT INTO w VALUES (1, 1), (2, 2)")
+    assert m.sync() == {"w"}
+    m.source(f"UPDATE w SET {names[0]} = 3, {names[-1]} = 4 WHERE {names[0]} = 1")
+    m.source(f"DELETE FROM w WHERE {names[0]} = 2")
+    assert not m.sync()
+
+
 def test_replica_identity(m):
     m.source(TABLE, PARTITIONED, "ALTER TABLE p1 REPLICA IDENTITY NOTHING")
     m.source("CREATE TABLE bare AS SELECT 1 AS v FROM generate_series(1, 2)")

@@ -14,6 +14,8 @@ from ._schema import TableName
 PAGE_ROWS = 100_000
 WAIT_S_MAX = 30
 # Keys of a result's schema metadata -> headers of the response
+TARGET_BYTES_MAX = 8000  # of a read; beyond it, the parameters go into the body
+FORM_HEADERS = {"Content-Type": "application/x-www-form-urlencoded"}
 METADATA = {
     "tidegate.version": "X-Tidegate-Version",
     "tidegate.as_of": "X-Tidegate-As-Of",
@@ -84,7 +86,11 @@ class Response(NamedTuple):
 
 def open_response(http: Transport, target: str) -> Response:
     """Makes one attempt."""
-    response = http.send("GET", target, stream=True)
+    if len(target) <= TARGET_BYTES_MAX:
+        response = http.send("GET", target, stream=True)
+    else:
+        path, _, form = target.partition("?")
+        response = http.send("POST", path, headers=FORM_HEADERS, body=form.encode(), stream=True)
     body = _Body(response)
     reader = pa.ipc.open_stream(pa.PythonFile(body, mode="r"))
     headers = response.headers
