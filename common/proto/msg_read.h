@@ -342,7 +342,9 @@ RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
     F(ADDED(RANGE(enum precommit_use, 0, PRECOMMIT_OWN_ROWS)), precommit_use)                                \
     F(ADDED(RECORD(activity)), activity) /* of the sender, which a crash of the receiver names */            \
     /* Other tablets of which the sender holds a batch at the same time. Many make the batches smaller. */   \
-    F(ADDED(UINT(uint32_t)), sibling_count)
+    F(ADDED(UINT(uint32_t)), sibling_count)                                                                  \
+    /* Otherwise nested values are sent and hashed as text, as releases before level 6 have them. */         \
+    F(ADDED(BOOL), takes_packed)
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
 static inline bool msg_read_tablet_has_versions(const struct msg_read_tablet *message)

@@ -38,8 +38,8 @@ enum type_convert_bad {
 uint64_t type_convert_column(struct column_type type, const char *text, const uint32_t *begins,
                              const uint32_t *ends, size_t stride, uint32_t count,
                              const struct type_rules *rules, struct vector *out, uint8_t *bad);
-/* The same for a column whose values every read reshapes (type_reshape.h). A value that is too long is stored
- * in a short form if that fits. So a value that a change of the type has lengthened can be loaded again. */
+/* The same for a column whose values every read reshapes (type_reshape.h). A value that is too long is accepted
+ * if its short spelling fits. So a value that a change of the type has lengthened can be loaded again. */
 uint64_t type_convert_reshaped(struct column_type type, const char *text, const uint32_t *begins,
                                const uint32_t *ends, size_t stride, uint32_t count,
                                const struct type_rules *rules, struct vector *out, uint8_t *bad);

@@ -63,8 +63,8 @@ bool type_parse_datetime(const char *text, size_t len, unsigned scale,
 /* Whether a valid DATETIME has an offset, and `zone` has its local time twice. */
 bool type_datetime_repeats(const char *text, size_t len, unsigned scale,
                            const struct time_zone *zone);
-/* Like type_parse_nested, but leaves out NULL fields and trailing zeros, which vector_reshape puts back.
- * TYPE_TOO_LONG also if the value would then exceed RESHAPED_BYTES_MAX. */
+/* Like type_parse_nested, but STRING_BYTES_MAX limits only the PACKED_SHORT spelling of the value.
+ * RESHAPED_BYTES_MAX limits the full one. */
 enum type_parse_result type_parse_nested_short(struct slice text, const struct type_rules *rules,
                                                struct buf *out);
 

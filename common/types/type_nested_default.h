@@ -5,8 +5,8 @@
 
 #include "common/types/type_tree.h"
 
-/* Like type_parse_nested, but takes only the forms of 0.1.0. The state machine calls it, so a log entry
- * that one release refuses must be refused by all. */
+/* Like type_parse_nested, but takes only the forms of 0.1.0, and gives the value's text. The state machine
+ * calls it, so all releases must get the same result from a log entry. */
 enum type_parse_result type_parse_nested_default(struct slice text, const struct type_node *tree,
                                                  struct buf *out);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts the text of an ARRAY, MAP or STRUCT to JSON. Each level splits its text at the commas
+/* Converts the text of an ARRAY, MAP or STRUCT to a packed value. Each level splits its text at the commas
  * outside quotes and brackets, so the type, not the input, bounds the recursion. */
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,9 +9,10 @@
 #include "common/base/ascii.h"
 #include "common/base/json.h"
 #include "common/base/utf8.h"
+#include "common/types/packed.h"
+#include "common/types/packed_text.h"
 #include "common/types/type_internal.h"
 #include "common/types/type_nested_default.h"
-#include "common/types/type_nested_element.h"
 #include "common/types/type_nested_unknown.h"
 #include "common/types/type_reshape.h"
 #include "common/types/type_tree.h"
@@ -27,11 +29,10 @@ struct parser {
     struct buf *out;
     struct unknown_search *search; /* may be NULL */
     bool is_default;
-    bool lossy;     /* an element became null or was truncated */
-    bool rounded;   /* an element was, or was left out; see type_rules.notes_rounding */
-    bool too_long;  /* the output has exceeded STRING_BYTES_MAX */
-    bool is_short;  /* see type_parse_nested_short */
-    size_t omitted; /* bytes that the short form has left out */
+    bool lossy;    /* an element became null or was truncated */
+    bool rounded;  /* an element was, or was left out; see type_rules.notes_rounding */
+    bool too_long; /* the output has exceeded bytes_max */
+    size_t bytes_max;
 };
 
 /* ---- Losses ---- */
@@ -143,14 +144,9 @@ static struct items items_within(struct slice text, uint8_t open, uint8_t close)
     return (struct items){text, text.len > 0 ? SPLIT_MORE : SPLIT_LAST};
 }
 
-static bool is_too_long(const struct parser *p)
-{
-    return p->out->len > STRING_BYTES_MAX || p->out->len + p->omitted > RESHAPED_BYTES_MAX;
-}
-
 static bool next_item(struct parser *p, struct items *items, struct slice *item)
 {
-    p->too_long |= is_too_long(p);
+    p->too_long |= p->out->len > p->bytes_max;
     if (items->state != SPLIT_MORE || p->too_long)
         return false;
     items->state = split(&items->rest, ',', item);
@@ -198,38 +194,18 @@ static bool unquote(struct parser *p, struct slice *text, struct buf *scratch)
 
 /* ---- Elements. The put_* functions that return false may leave partial output. ---- */
 
-/* Removes the zeros that a widening can add to a printed element. Returns the new length. */
-static size_t shorten(struct column_type type, char *text, size_t len)
-{
-    static const char midnight[] = " 00:00:00";
-    const bool has_point = memchr(text, '.', len) != NULL;
-    size_t kept = len;
-
-    while (text[kept - 1] == '0' && kept > 1)
-        kept--;
-    if (type.kind == TYPE_DOUBLE && !has_point && len - kept > strlen("e1"))
-        return kept + (size_t)snprintf(text + kept, len - kept, "e%zu", len - kept);
-    if (has_point && (type.kind == TYPE_DECIMAL || type.kind == TYPE_DATETIME))
-        len = kept - (text[kept - 1] == '.');
-    if (type.kind == TYPE_DATETIME &&
-        slice_equal_str(slice_of(text + len - strlen(midnight), strlen(midnight)), midnight))
-        len -= strlen(midnight);
-    return len;
-}
-
-/* The key of a MAP is always quoted. It is never rounded or truncated, which could merge entries. */
+/* The key of a MAP is never rounded or truncated, which could merge entries. */
 static bool put_scalar(struct parser *p, struct column_type type, struct slice text, bool is_key)
 {
     if (type_is_bytes(type)) {
         size_t len = type_truncated_len(type, (const char *)text.data, text.len);
         if (len < text.len)
             note_misfit(p, type, text);
-        json_append_string(p->out, slice_of(text.data, len));
+        packed_put_string(p->out, slice_of(text.data, len));
         return !is_key || len == text.len;
     }
     struct type_rules rules = *p->rules;
     union type_value value;
-    char printed[TYPE_TEXT_MAX];
 
     rules.exact = is_key;
     if (ascii_equal_nocase(text, "true") || ascii_equal_nocase(text, "false"))
@@ -239,13 +215,11 @@ static bool put_scalar(struct parser *p, struct column_type type, struct slice t
     if (result != TYPE_PARSED && result != TYPE_ROUNDED)
         return false;
     p->rounded |= result == TYPE_ROUNDED;
-    const size_t full_len = type_print(type, &value, printed);
-    const size_t len = p->is_short && !is_key ? shorten(type, printed, full_len) : full_len;
-    p->omitted += full_len - len;
-    if (!is_key && type_json_is_bare(type) && type_is_digit(printed[len - 1])) /* not inf or nan */
-        buf_append(p->out, printed, len);
-    else
-        json_append_string(p->out, slice_of(printed, len));
+    if (type.kind == TYPE_FLOAT && isnan(value.f32))
+        value.f32 = NAN;
+    if (type.kind == TYPE_DOUBLE && isnan(value.f64))
+        value.f64 = NAN;
+    packed_put_fixed(p->out, packed_tag_of(type), &value);
     return true;
 }
 
@@ -273,103 +247,36 @@ static void put_element(struct parser *p, const struct type_node *node, struct s
         note_misfit(p, node->type, text);
         p->out->len = start;
     }
-    buf_append_str(p->out, "null");
-}
-
-/* Ends a list in which a comma follows every item. */
-static void close_list(struct buf *out, uint8_t bracket)
-{
-    if (out->err == 0 && out->data[out->len - 1] == ',')
-        out->len--;
-    buf_append_u8(out, bracket);
+    packed_put_null(p->out);
 }
 
 static bool put_array(struct parser *p, const struct type_node *node, struct items items)
 {
+    const size_t start = packed_begin(p->out, PACKED_ARRAY);
     struct slice item;
+    uint32_t count = 0;
 
-    buf_append_u8(p->out, '[');
-    while (next_item(p, &items, &item)) {
+    for (; next_item(p, &items, &item); count++)
         put_element(p, node + 1, item);
-        buf_append_u8(p->out, ',');
-    }
-    close_list(p->out, ']');
+    packed_end(p->out, start, count);
     return items.state == SPLIT_LAST;
-}
-
-/* ---- MAP ---- */
-
-/* The output "key":value, with its comma. */
-struct entry {
-    size_t begin;
-    size_t len;
-    struct slice key; /* data is set once the output has stopped moving */
-};
-
-static int by_position(const void *a, const void *b)
-{
-    const struct entry *x = a, *y = b;
-    return (x->begin > y->begin) - (x->begin < y->begin);
-}
-
-static int by_key(const void *a, const void *b)
-{
-    const struct entry *x = a, *y = b;
-    int order = slice_compare(x->key, y->key);
-    return order != 0 ? order : by_position(a, b);
-}
-
-/* Keeps the last entry of each key. The entries are at the end of `out`. Returns whether any were
- * removed. */
-static bool remove_duplicates(struct buf *out, struct entry *entries, size_t count)
-{
-    size_t start = entries[0].begin;
-    size_t kept = 0;
-
-    for (size_t i = 0; i < count; i++)
-        entries[i].key.data = out->data + entries[i].begin;
-    qsort(entries, count, sizeof *entries, by_key);
-    for (size_t i = 0; i < count; i++)
-        if (i + 1 == count || !slice_equal(entries[i].key, entries[i + 1].key))
-            entries[kept++] = entries[i];
-    if (kept == count)
-        return false;
-    qsort(entries, kept, sizeof *entries, by_position);
-    out->len = start;
-    for (size_t i = 0; i < kept; i++) {
-        memmove(out->data + out->len, out->data + entries[i].begin, entries[i].len);
-        out->len += entries[i].len;
-    }
-    return true;
 }
 
 static bool put_map(struct parser *p, const struct type_node *node, struct items items)
 {
-    struct buf *out = p->out;
-    struct buf entries = BUF_INIT;
+    const size_t start = packed_begin(p->out, PACKED_MAP);
     struct slice item, key;
+    uint32_t count = 0;
     bool ok = true;
 
-    buf_append_u8(out, '{');
-    while (ok && next_item(p, &items, &item)) {
-        struct entry entry = {.begin = out->len};
-
+    for (; ok && next_item(p, &items, &item); count++) {
         ok = split(&item, ':', &key) == SPLIT_MORE && !is_null(key) &&
              put_value(p, node + 1, key, true);
-        entry.key.len = out->len - entry.begin;
-        buf_append_u8(out, ':');
         put_element(p, node + 2, item);
-        buf_append_u8(out, ',');
-        entry.len = out->len - entry.begin;
-        buf_append(&entries, &entry, sizeof entry);
     }
-    if (entries.err != 0)
-        out->err = entries.err;
-    if (out->err == 0 && entries.len > 0 &&
-        remove_duplicates(out, (void *)entries.data, entries.len / sizeof(struct entry)))
+    packed_end(p->out, start, count);
+    if (ok && packed_remove_repeated_keys(p->out, start))
         note_omission(p, "a MAP has a key twice", slice_str(""));
-    buf_close(&entries);
-    close_list(out, '}');
     return ok && items.state == SPLIT_LAST;
 }
 
@@ -505,25 +412,19 @@ static bool put_struct(struct parser *p, const struct type_node *node, struct it
         p->out->err = TG_NOMEM;
         return false;
     }
-    bool ok = match_fields(p, node, items, values);
-    buf_append_u8(p->out, '{');
-    for (uint32_t at = 1; ok && at < node->size; at += node[at].size) {
-        const struct slice value = values[at].data != NULL ? values[at] : slice_str("null");
-        const size_t start = p->out->len;
+    const bool ok = match_fields(p, node, items, values);
+    const size_t start = packed_begin(p->out, PACKED_STRUCT);
+    uint32_t count = 0;
 
-        json_append_cstr(p->out, node[at].name);
-        buf_append_u8(p->out, ':');
-        const size_t path_len = enter_field(p, slice_str(node[at].name));
+    for (uint32_t at = 1; ok && at < node->size; at += node[at].size, count++) {
+        const struct slice name = slice_str(node[at].name);
+        const size_t path_len = enter_field(p, name);
 
-        put_element(p, &node[at], value);
+        packed_put_name(p->out, name);
+        put_element(p, &node[at], values[at].data != NULL ? values[at] : slice_str("null"));
         leave_field(p, path_len);
-        buf_append_u8(p->out, ',');
-        if (p->is_short && is_null(value)) {
-            p->omitted += p->out->len - start;
-            p->out->len = start;
-        }
     }
-    close_list(p->out, '}');
+    packed_end(p->out, start, count);
     free(values);
     return ok;
 }
@@ -536,14 +437,30 @@ static bool put_nested(struct parser *p, const struct type_node *node, struct sl
     return node->type.kind == TYPE_MAP ? put_map(p, node, items) : put_struct(p, node, items);
 }
 
-static enum type_parse_result parse(struct slice text, struct parser p)
+/* Sets out->err if the length of the value's text cannot be found. */
+static bool is_longer(struct buf *out, enum packed_spelling spelling, size_t limit)
 {
+    const int err = out->err == 0 ? packed_check_length(buf_slice(out), spelling, limit) : 0;
+
+    if (err != 0 && err != TG_TOO_LARGE)
+        out->err = err;
+    return err == TG_TOO_LARGE;
+}
+
+/* PACKED_SHORT is for a column whose type has changed. */
+static enum type_parse_result parse(struct slice text, enum packed_spelling limited,
+                                    struct parser p)
+{
+    p.bytes_max = limited == PACKED_SHORT ? RESHAPED_PACKED_BYTES_MAX : PACKED_BYTES_MAX;
     buf_clear(p.out);
-    bool ok = utf8_valid(text.data, text.len) && put_nested(&p, p.rules->tree, text);
-    if (p.too_long || is_too_long(&p))
+    const bool ok = utf8_valid(text.data, text.len) && put_nested(&p, p.rules->tree, text);
+    if (p.too_long)
         return TYPE_TOO_LONG;
     if (!ok)
         return TYPE_BAD;
+    if (is_longer(p.out, limited, STRING_BYTES_MAX) ||
+        is_longer(p.out, PACKED_FULL, RESHAPED_BYTES_MAX))
+        return TYPE_TOO_LONG;
     return p.lossy                                ? TYPE_INEXACT
            : p.rounded && p.rules->notes_rounding ? TYPE_ROUNDED
                                                   : TYPE_PARSED;
@@ -552,30 +469,29 @@ static enum type_parse_result parse(struct slice text, struct parser p)
 enum type_parse_result type_parse_nested(struct slice text, const struct type_rules *rules,
                                          struct buf *out)
 {
-    return parse(text, (struct parser){.rules = rules, .out = out});
+    return parse(text, PACKED_FULL, (struct parser){.rules = rules, .out = out});
 }
 
 enum type_parse_result type_parse_nested_short(struct slice text, const struct type_rules *rules,
                                                struct buf *out)
 {
-    return parse(text, (struct parser){.rules = rules, .out = out, .is_short = true});
+    return parse(text, PACKED_SHORT, (struct parser){.rules = rules, .out = out});
 }
 
 enum type_parse_result type_parse_nested_default(struct slice text, const struct type_node *tree,
                                                  struct buf *out)
 {
     const struct type_rules rules = {.tree = tree};
+    struct buf value = BUF_INIT;
+    const enum type_parse_result result = parse(
+        text, PACKED_FULL, (struct parser){.rules = &rules, .out = &value, .is_default = true});
 
-    return parse(text, (struct parser){.rules = &rules, .out = out, .is_default = true});
-}
-
-bool type_nested_append_element(struct column_type type, struct slice text, bool is_key,
-                                const struct time_zone *zone, struct buf *out)
-{
-    const struct type_rules rules = {.zone = zone, .strict = true, .notes_rounding = true};
-    struct parser p = {.rules = &rules, .out = out};
-
-    return put_scalar(&p, type, text, is_key) && !p.lossy && !p.rounded;
+    buf_clear(out);
+    out->err = value.err;
+    if (out->err == 0 && result != TYPE_BAD && result != TYPE_TOO_LONG)
+        packed_print(buf_slice(&value), out);
+    buf_close(&value);
+    return result;
 }
 
 int type_nested_find_unknown(struct slice text, const struct type_rules *rules, const char *column,
@@ -587,8 +503,9 @@ int type_nested_find_unknown(struct slice text, const struct type_rules *rules, 
 
     lenient.ignores_unknown = true;
     buf_append_str(&search.path, column);
-    *is_changed = parse(text, (struct parser){.rules = &lenient, .out = &out, .search = &search}) !=
-                  TYPE_PARSED;
+    *is_changed =
+        parse(text, PACKED_FULL,
+              (struct parser){.rules = &lenient, .out = &out, .search = &search}) != TYPE_PARSED;
     const int err = out.err != 0 || search.path.err != 0 ? TG_NOMEM : 0;
 
     buf_close(&out);

@@ -3,6 +3,7 @@
 #include "common/types/type_reshape.h"
 
 #include "common/base/json.h"
+#include "common/types/packed_text.h"
 #include "common/types/type_widen.h"
 
 /* ---- Types ---- */
@@ -13,7 +14,8 @@ bool type_tree_equal(const struct type_node *a, const struct type_node *b)
         return a == b;
     for (uint32_t at = 0; at < a->size; at++)
         if (a[at].size != b[at].size || !type_equal(a[at].type, b[at].type) ||
-            strcmp(a[at].name, b[at].name) != 0)
+            (at > 0 &&
+             strcmp(a[at].name, b[at].name) != 0)) /* a root may be another type's field */
             return false;
     return true;
 }
@@ -91,128 +93,233 @@ size_t type_tree_empty_bytes(const struct type_node *tree)
     return bytes;
 }
 
-/* ---- Values ---- */
+/* ---- Values. The functions that return false have met a malformed one. ---- */
 
-static void put_value(const struct type_node *node, const struct json_value *value,
-                      struct buf *out);
-
-/* Only these types can print a value of a narrower type differently. */
-static bool needs_printing(struct column_type type)
+static bool has_room(const struct buf *out)
 {
-    return type.kind == TYPE_DECIMAL || type.kind == TYPE_DOUBLE || type.kind == TYPE_DATETIME;
+    return out->len <= RESHAPED_PACKED_BYTES_MAX;
 }
 
-static void put_scalar(struct column_type type, const struct json_value *value, struct buf *out)
+/* An element of another type is converted by way of its text, so FLOAT's 0.1 becomes DOUBLE's 0.1. */
+static void put_scalar(struct column_type type, struct slice text, struct buf *out)
 {
-    struct slice text = json_value_text(value);
-    char printed[TYPE_TEXT_MAX];
-    union type_value parsed;
+    union type_value value;
 
-    if (needs_printing(type)) {
-        if (type_parse(type, (const char *)text.data, text.len, NULL, &parsed) != TYPE_PARSED) {
-            buf_append_str(out, "null");
-            return;
-        }
-        text = slice_of(printed, type_print(type, &parsed, printed));
-    }
-    if (json_value_kind(value) == JSON_STRING)
-        json_append_string(out, text);
+    if (type_is_bytes(type))
+        packed_put_string(out, text);
+    else if (type_parse(type, (const char *)text.data, text.len, NULL, &value) == TYPE_PARSED)
+        packed_put_fixed(out, packed_tag_of(type), &value);
     else
-        buf_append(out, text.data, text.len);
+        packed_put_null(out);
+}
+
+/* ---- Packed values ---- */
+
+static bool put_packed(const struct type_node *node, struct packed_item *item, struct slice *rest,
+                       struct buf *out);
+
+static bool put_packed_members(const struct type_node *node, struct packed_item *item,
+                               struct slice *rest, struct buf *out)
+{
+    const size_t start = packed_begin(out, item->tag);
+    uint32_t count = 0;
+
+    for (; count < item->count && has_room(out); count++) {
+        for (uint32_t at = 1; at < node->size; at += node[at].size) {
+            struct packed_item member;
+
+            if (!packed_read_member(rest, item, &member) ||
+                !put_packed(&node[at], &member, rest, out))
+                return false;
+        }
+    }
+    packed_end(out, start, count);
+    return true;
+}
+
+/* Moves past the fields before the one that is called `name`, and past that name. If there is none, returns
+ * false and moves nothing. *left counts the fields in *rest. */
+static bool seek_field(struct slice *rest, uint32_t *left, struct slice name)
+{
+    struct slice at = *rest, found;
+    struct packed_item skipped;
+
+    for (uint32_t count = *left; count > 0 && packed_read_name(&at, &found); count--) {
+        if (slice_equal(found, name)) {
+            *rest = at;
+            *left = count - 1;
+            return true;
+        }
+        if (!packed_read(&at, &skipped) || !packed_skip_members(&at, &skipped))
+            break;
+    }
+    return false;
 }
 
 /* A value has the leading fields of its type, in order, unless a restore has removed some. */
-static void put_struct(const struct type_node *node, const struct json_value *value,
+static bool put_packed_struct(const struct type_node *node, const struct packed_item *item,
+                              struct slice *rest, struct buf *out)
+{
+    const size_t start = packed_begin(out, PACKED_STRUCT);
+    struct packed_item unread = *item;
+    const struct slice all = *rest;
+    uint32_t count = 0;
+    bool is_in_order = true;
+
+    for (uint32_t at = 1; at < node->size; at += node[at].size, count++) {
+        const struct slice name = slice_str(node[at].name);
+        const uint32_t left = unread.count;
+        struct packed_item member = {.tag = PACKED_NULL};
+
+        if (!is_in_order) {
+            *rest = all;
+            unread.count = item->count;
+        }
+        if (seek_field(rest, &unread.count, name) && !packed_read(rest, &member))
+            return false;
+        is_in_order &= left - unread.count <= 1;
+        packed_put_name(out, name);
+        if (!put_packed(&node[at], &member, rest, out))
+            return false;
+    }
+    packed_end(out, start, count);
+    return packed_skip_members(rest, &unread);
+}
+
+static bool put_packed(const struct type_node *node, struct packed_item *item, struct slice *rest,
                        struct buf *out)
+{
+    const uint8_t tag = packed_tag_of(node->type);
+
+    if (item->tag == tag && tag == PACKED_STRUCT)
+        return put_packed_struct(node, item, rest, out) || !has_room(out);
+    if (item->tag == tag && packed_is_container(tag))
+        return put_packed_members(node, item, rest, out) || !has_room(out);
+    if (item->tag == PACKED_NULL || packed_is_container(item->tag) || packed_is_container(tag)) {
+        packed_put_null(out);
+        return packed_skip_members(rest, item);
+    }
+    if (item->tag == PACKED_STRING) {
+        put_scalar(node->type, item->bytes, out);
+    } else if (item->tag == tag) {
+        packed_put_fixed(out, tag, item->bytes.data);
+    } else {
+        const union type_value value = packed_fixed(item);
+        char text[TYPE_TEXT_MAX];
+        const size_t len = type_print(packed_scalar_type(item->tag), &value, text);
+
+        put_scalar(node->type, slice_of(text, len), out);
+    }
+    return true;
+}
+
+/* ---- Values that were stored as JSON ---- */
+
+static void put_json(const struct type_node *node, const struct json_value *value, struct buf *out);
+
+/* The same order of fields is expected as in a packed value. */
+static uint32_t put_json_fields(const struct type_node *node, const struct json_value *value,
+                                struct buf *out)
 {
     bool is_in_order = true;
     struct json_iter members;
+    uint32_t count = 0;
 
     json_iter_init(&members, value);
-    for (uint32_t at = 1; at < node->size; at += node[at].size) {
+    for (uint32_t at = 1; at < node->size; at += node[at].size, count++) {
         const struct json_value *member = NULL;
         struct slice name;
 
         if (json_iter_member(&members, &name, &member))
             is_in_order &= slice_equal_str(name, node[at].name);
-        buf_append_u8(out, at == 1 ? '{' : ',');
-        json_append_cstr(out, node[at].name);
-        buf_append_u8(out, ':');
-        put_value(&node[at], is_in_order ? member : json_value_get(value, node[at].name), out);
+        packed_put_name(out, slice_str(node[at].name));
+        put_json(&node[at], is_in_order ? member : json_value_get(value, node[at].name), out);
     }
-    buf_append_u8(out, '}');
+    return count;
 }
 
-static void put_array(const struct type_node *node, const struct json_value *value, struct buf *out)
+static uint32_t put_json_members(const struct type_node *node, const struct json_value *value,
+                                 struct buf *out)
 {
+    const bool is_map = node->type.kind == TYPE_MAP;
     const struct json_value *element;
-    struct json_iter elements;
-
-    buf_append_u8(out, '[');
-    json_iter_init(&elements, value);
-    while (out->len <= RESHAPED_BYTES_MAX && json_iter_element(&elements, &element)) {
-        put_value(node + 1, element, out);
-        buf_append_str(out, elements.left > 0 ? "," : "");
-    }
-    buf_append_u8(out, ']');
-}
-
-static void put_map(const struct type_node *node, const struct json_value *value, struct buf *out)
-{
-    const struct json_value *element;
-    struct json_iter entries;
+    struct json_iter members;
     struct slice key;
+    uint32_t count = 0;
 
-    buf_append_u8(out, '{');
-    json_iter_init(&entries, value);
-    while (out->len <= RESHAPED_BYTES_MAX && json_iter_member(&entries, &key, &element)) {
-        json_append_string(out, key);
-        buf_append_u8(out, ':');
-        put_value(node + 2, element, out);
-        buf_append_str(out, entries.left > 0 ? "," : "");
+    json_iter_init(&members, value);
+    for (; has_room(out) && (is_map ? json_iter_member(&members, &key, &element)
+                                    : json_iter_element(&members, &element));
+         count++) {
+        if (is_map)
+            put_scalar(node[1].type, key, out);
+        put_json(&node[is_map ? 2 : 1], element, out);
     }
-    buf_append_u8(out, '}');
+    return count;
 }
 
 /* `value` is NULL for a field that the stored value lacks. */
-static void put_value(const struct type_node *node, const struct json_value *value, struct buf *out)
+static void put_json(const struct type_node *node, const struct json_value *value, struct buf *out)
 {
     const enum json_kind kind = value != NULL ? json_value_kind(value) : JSON_NULL;
+    const uint8_t tag = packed_tag_of(node->type);
 
-    if (node->type.kind == TYPE_STRUCT && kind == JSON_OBJECT)
-        put_struct(node, value, out);
-    else if (node->type.kind == TYPE_MAP && kind == JSON_OBJECT)
-        put_map(node, value, out);
-    else if (node->type.kind == TYPE_ARRAY && kind == JSON_ARRAY)
-        put_array(node, value, out);
-    else if (!type_is_nested(node->type) && (kind == JSON_NUMBER || kind == JSON_STRING))
-        put_scalar(node->type, value, out);
-    else
-        buf_append_str(out, "null");
+    if (packed_is_container(tag) && kind == (tag == PACKED_ARRAY ? JSON_ARRAY : JSON_OBJECT)) {
+        const size_t start = packed_begin(out, tag);
+        const uint32_t count = tag == PACKED_STRUCT ? put_json_fields(node, value, out)
+                                                    : put_json_members(node, value, out);
+
+        packed_end(out, start, count);
+    } else if (!packed_is_container(tag) && (kind == JSON_NUMBER || kind == JSON_STRING)) {
+        put_scalar(node->type, json_value_text(value), out);
+    } else {
+        packed_put_null(out);
+    }
 }
 
-static int append_reshaped(struct vector *vector, struct slice text, const struct type_node *tree,
-                           struct json_pool *pool, struct buf *scratch)
+/* ---- Columns ---- */
+
+/* `pool` may be NULL. */
+static int reshape(struct slice stored, const struct type_node *tree, struct json_pool *pool,
+                   struct buf *out)
 {
+    struct packed_item root;
     struct json_doc *doc;
+    int err = 0;
 
-    if (text.len == 0) /* a NOT NULL value of a deleted row */
-        return vector_append_bytes(vector, "", 0);
-    const int err = json_doc_parse(text.data, text.len, pool, &doc, NULL);
-    if (err != 0)
-        return err == TG_SYNTAX ? TG_CORRUPT : err;
-    buf_clear(scratch);
-    put_value(tree, json_doc_root(doc), scratch);
-    json_doc_close(doc);
-    if (scratch->err != 0)
-        return scratch->err;
-    if (scratch->len > RESHAPED_BYTES_MAX)
+    buf_clear(out);
+    if (packed_is_value(stored)) {
+        if (!packed_read(&stored, &root) || !put_packed(tree, &root, &stored, out))
+            err = TG_CORRUPT;
+    } else if ((err = json_doc_parse(stored.data, stored.len, pool, &doc, NULL)) == 0) {
+        put_json(tree, json_doc_root(doc), out);
+        json_doc_close(doc);
+    }
+    if (err != 0 || out->err != 0)
+        return err == TG_SYNTAX ? TG_CORRUPT : out->err != 0 ? out->err : err;
+    if (!has_room(out))
         return TG_TOO_LARGE;
-    return vector_append_bytes(vector, scratch->data, scratch->len);
+    if (!packed_is_value(buf_slice(out)))
+        return TG_CORRUPT;
+    return packed_check_length(buf_slice(out), PACKED_FULL, RESHAPED_BYTES_MAX);
 }
 
-int vector_reshape(struct vector *vector, uint32_t begin, const struct type_node *tree)
+int type_reshape(struct slice stored, const struct type_node *tree, struct buf *out)
 {
+    return reshape(stored, tree, NULL, out);
+}
+
+/* A NULL is empty, and so is a NOT NULL value of a deleted row. */
+static bool needs_reshaping(struct slice stored, bool has_changed)
+{
+    return stored.len > 0 && (has_changed || !packed_is_value(stored));
+}
+
+int vector_reshape(struct vector *vector, uint32_t begin, const struct type_node *tree,
+                   bool has_changed)
+{
+    while (begin < vector->rows && !needs_reshaping(vector_bytes(vector, begin), has_changed))
+        begin++;
     if (begin == vector->rows)
         return 0;
     struct json_pool *pool = json_pool_open();
@@ -223,10 +330,12 @@ int vector_reshape(struct vector *vector, uint32_t begin, const struct type_node
     int err = vector_append_range(&stored, vector, begin, vector->rows - begin);
     vector->rows = begin;
     vector->bytes_len = begin > 0 ? vector->ends[begin - 1] : 0;
-    for (uint32_t row = 0; row < stored.rows && err == 0; row++)
-        err = vector_is_null(&stored, row)
-                  ? vector_append_null(vector)
-                  : append_reshaped(vector, vector_bytes(&stored, row), tree, pool, &scratch);
+    for (uint32_t row = 0; row < stored.rows && err == 0; row++) {
+        if (!needs_reshaping(vector_bytes(&stored, row), has_changed))
+            err = vector_append_row(vector, &stored, row);
+        else if ((err = reshape(vector_bytes(&stored, row), tree, pool, &scratch)) == 0)
+            err = vector_append_bytes(vector, scratch.data, scratch.len);
+    }
     vector_close(&stored);
     buf_close(&scratch);
     json_pool_close(pool);

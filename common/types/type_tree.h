@@ -25,7 +25,7 @@ int type_tree_validate(const struct type_node *tree, uint32_t count, struct tg_e
 void type_tree_print(const struct type_node *tree, struct buf *out);
 
 /* Parses a value of rules->tree, in JSON or in Doris's text form, and replaces the contents of `out`
- * with compact JSON. See "Nested types" in docs/reference/doris-compatibility.md.
+ * with a packed value (packed.h). See "Nested types" in docs/reference/doris-compatibility.md.
  *
  * TYPE_INEXACT means that an element became null or was truncated. After TYPE_BAD and TYPE_TOO_LONG
  * there is no value. Allocation failure sets out->err. */

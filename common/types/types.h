@@ -67,7 +67,7 @@ unsigned type_width(struct column_type type);
 bool type_is_bytes(struct column_type type);
 /* ARRAY, MAP or STRUCT, whose element types are described in type_tree.h. */
 bool type_is_nested(struct column_type type);
-/* JSON, VARIANT or a nested type. Their values are JSON text. */
+/* JSON, VARIANT or a nested type. Their text is JSON; a nested value is held as in packed.h. */
 bool type_is_document(struct column_type type);
 bool type_can_be_key(struct column_type type);
 /* An integer, FLOAT, DOUBLE or DECIMAL. */

@@ -22,7 +22,6 @@ enum { ARROW_GREGORIAN_DAY = -141427, ARROW_1900_DAY = -25567 };
     "the file with Spark's rebase modes set to CORRECTED"
 
 struct time_zone;
-struct type_node;
 
 enum arrow_kind {
     ARROW_NULL,
@@ -100,15 +99,5 @@ int arrow_field_print_binary(const struct arrow_field *field, uint64_t row, stru
 
 /* How many of the `count` values from `row` on are not NULL. */
 uint32_t arrow_field_count_values(const struct arrow_field *field, uint64_t row, uint32_t count);
-
-/* Whether the field has the lists, maps and structs of the nested type, and the same fields in the same order.
- * The types of the scalars may differ. */
-bool arrow_field_has_shape(const struct arrow_field *field, const struct type_node *tree);
-/* Replaces the contents of `out` with what type_parse_nested would make of a value's text, if it is certain that
- * there would be no error or loss. A NULL leaves `out` empty. Otherwise, or without memory, returns false and
- * leaves garbage. The field must have the shape of `tree`. Times in UTC go to `zone`. */
-bool arrow_field_copy_nested(const struct arrow_field *field, uint64_t row,
-                             const struct type_node *tree, const struct time_zone *zone,
-                             struct buf *out);
 
 #endif

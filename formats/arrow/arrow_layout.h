@@ -39,6 +39,19 @@ static inline bool is_null(const struct arrow_field *f, uint64_t row)
     return f->type.kind == ARROW_NULL || (f->validity != NULL && !bit_at(f->validity, row));
 }
 
+/* Negative offsets become too large. */
+static inline bool find_range(const struct arrow_field *f, uint64_t row, uint64_t limit,
+                              uint64_t *begin, uint64_t *end)
+{
+    *begin = row * f->type.width;
+    *end = *begin + f->type.width;
+    if (f->type.kind != ARROW_FIXED_LIST) {
+        *begin = (uint64_t)load_integer(&f->type, f->values + *begin);
+        *end = (uint64_t)load_integer(&f->type, f->values + *end);
+    }
+    return *begin <= *end && *end <= limit;
+}
+
 /* Returns 0 or TG_CORRUPT. */
 static inline int find_view(const struct arrow_field *f, const uint8_t *view, struct slice *text)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Points nanoarrow's array views at the vectors where the layouts agree, and at converted copies
- * where they differ. Nested values are stored as JSON, and are first split into one vector for each
- * node of their type. */
+ * where they differ. Nested values are first split into one vector for each node of their
+ * type. */
 #include "formats/arrow/arrow_writer.h"
 
 #include <nanoarrow_ipc.h>
@@ -10,17 +10,18 @@
 #include "common/base/calendar.h"
 #include "common/base/check.h"
 #include "common/base/endian.h"
-#include "common/base/json.h"
 #include "common/base/memory_account.h"
 #include "common/base/utf8.h"
+#include "common/types/packed_columns.h"
 #include "common/types/time_zone.h"
+#include "common/types/type_reshape.h"
 
 enum { HEADER_FIXED_BYTES = 128, HEADER_ENTRY_BYTES = 16 /* for each field and each buffer */ };
 
 /* An estimate of what nanoarrow allocates for a field: its schema, array, view and encoded header. */
 enum { LIBRARY_NODE_BYTES = 1024 };
 
-/* A NULL STRUCT is stored in four bytes at most, but Arrow has a value for each of its fields. */
+/* A NULL STRUCT is stored in one byte, but Arrow has a value for each of its fields. */
 enum {
     PADDING_BYTES_MAX = 128 << 20,
     PADDING_BYTES_MIN = 1 << 20 /* if the output is that full */
@@ -31,8 +32,9 @@ struct node {
     enum ArrowType type;
     uint32_t size;
     const struct time_zone *zone; /* as in struct result_column */
-    struct vector split; /* within a nested column: the values, or a container's end offsets */
-    struct vector text;  /* printed or repaired values */
+    const struct type_node *tree; /* of the root of a nested column, which also has `split` */
+    struct packed_column split;
+    struct vector text; /* printed or repaired values */
     struct buf validity;
     struct buf converted; /* values or offsets */
 };
@@ -44,8 +46,8 @@ struct arrow_writer {
     struct ArrowIpcEncoder encoder;
     struct ArrowBuffer header;
     struct memory_charge library;
-    struct json_pool *pool;
-    int64_t padding_left; /* bytes, for the current batch */
+    struct packed_split budget; /* for the current batch */
+    struct buf packed;          /* a nested value that was given as text */
     uint32_t node_count;
     struct node nodes[];
 };
@@ -96,12 +98,10 @@ static bool set_type(struct ArrowSchema *schema, const struct node *node,
 static bool add_node(struct arrow_writer *w, const struct type_node *tree, const char *name,
                      enum arrow_mapping mapping, struct ArrowSchema *schema)
 {
-    const struct column_type offset = {.kind = TYPE_INT};
     struct node *node = &w->nodes[w->node_count++];
 
     node->type = arrow_type_of(tree->type, mapping);
     node->size = tree->size;
-    vector_init(&node->split, tree->size > 1 ? offset : tree->type);
     vector_init(&node->text, (struct column_type){.kind = TYPE_STRING});
     if (!set_type(schema, node, tree) || (name[0] != 0 && ArrowSchemaSetName(schema, name) != 0))
         return false;
@@ -142,16 +142,18 @@ int arrow_writer_open(const struct result_column *columns, uint32_t count,
     bool ok = ArrowSchemaSetTypeStruct(&w->schema, count) == 0;
     for (uint32_t i = 0; ok && i < count; i++) {
         const struct type_node scalar = {.type = columns[i].type, .size = 1};
+        struct node *node = &w->nodes[w->node_count];
 
-        w->nodes[w->node_count].zone = columns[i].zone;
-        ok = add_node(w, columns[i].tree != NULL ? columns[i].tree : &scalar, columns[i].name,
-                      mapping, w->schema.children[i]);
+        node->zone = columns[i].zone;
+        node->tree = columns[i].tree;
+        ok = add_node(w, node->tree != NULL ? node->tree : &scalar, columns[i].name, mapping,
+                      w->schema.children[i]) &&
+             (node->tree == NULL || packed_column_open(&node->split, node->tree) == 0);
     }
     if (!ok || ArrowArrayViewInitFromSchema(&w->view, &w->schema, NULL) != 0 ||
         ArrowArrayInitFromArrayView(&w->empty, &w->view, NULL) != 0 ||
         ArrowIpcEncoderInit(&w->encoder) != 0)
         return TG_NOMEM;
-    w->pool = json_pool_open();
     attach(&w->view, &w->empty);
     return 0;
 }
@@ -187,12 +189,12 @@ void arrow_writer_close(struct arrow_writer *w)
     if (w == NULL)
         return;
     for (struct node *node = w->nodes; node < w->nodes + w->node_count; node++) {
-        vector_close(&node->split);
+        packed_column_close(&node->split);
         vector_close(&node->text);
         buf_close(&node->validity);
         buf_close(&node->converted);
     }
-    json_pool_close(w->pool);
+    buf_close(&w->packed);
     ArrowBufferReset(&w->header);
     ArrowIpcEncoderReset(&w->encoder);
     ArrowArrayViewReset(&w->view);
@@ -206,68 +208,23 @@ void arrow_writer_close(struct arrow_writer *w)
 
 /* ---- Splitting nested values ---- */
 
-static int split_scalar(struct vector *to, struct slice text)
-{
-    union type_value value;
-
-    if (to->width == 0)
-        return vector_append_bytes(to, text.data, text.len);
-    if (type_parse(to->type, (const char *)text.data, text.len, NULL, &value) != TYPE_PARSED)
-        return TG_CORRUPT;
-    return vector_append_fixed(to, &value);
-}
-
-/* `value` is NULL for a NULL row, and for the fields of a NULL STRUCT. */
-static int split_value(struct arrow_writer *w, struct node *node, const struct json_value *value)
-{
-    bool is_null = value == NULL || json_value_kind(value) == JSON_NULL;
-    struct json_iter items = {0};
-    const struct json_value *item;
-    struct slice name;
-    int err = 0;
-
-    if (value == NULL && (w->padding_left -= MAX(node->split.width, 4)) < 0)
-        return TG_TOO_LARGE;
-    if (node->size == 1)
-        return is_null ? vector_append_null(&node->split)
-                       : split_scalar(&node->split, json_value_text(value));
-    if (!is_null)
-        json_iter_init(&items, value);
-    if (node->type == NANOARROW_TYPE_STRUCT) {
-        for (uint32_t at = 1; err == 0 && at < node->size; at += node[at].size)
-            err = split_value(w, &node[at], json_iter_member(&items, &name, &item) ? item : NULL);
-    } else if (node->type == NANOARROW_TYPE_LIST) {
-        while (err == 0 && json_iter_element(&items, &item))
-            err = split_value(w, &node[1], item);
-    } else {
-        while (err == 0 && json_iter_member(&items, &name, &item))
-            if ((err = split_scalar(&node[1].split, name)) == 0)
-                err = split_value(w, &node[2], item);
-    }
-    if (err != 0 || items.left > 0)
-        return err != 0 ? err : TG_CORRUPT;
-    return is_null ? vector_append_null(&node->split)
-                   : vector_append_fixed(&node->split, &node[1].split.rows);
-}
-
 static int split_column(struct arrow_writer *w, struct node *node, const struct vector *from,
                         uint32_t begin, uint32_t rows)
 {
     int err = 0;
 
-    for (uint32_t at = 0; at < node->size; at++)
-        vector_clear(&node[at].split);
+    packed_column_clear(&node->split);
     for (uint32_t row = begin; err == 0 && row < begin + rows; row++) {
-        struct slice text = vector_bytes(from, row);
-        struct json_doc *doc = NULL;
+        struct slice value = vector_bytes(from, row);
 
-        if (text.len > 0) /* NULL is empty, and so is a NOT NULL value of a deleted row */
-            err = json_doc_parse(text.data, text.len, w->pool, &doc, NULL);
+        if (value.len > 0 && !packed_is_value(value)) {
+            err = type_reshape(value, node->tree, &w->packed);
+            value = buf_slice(&w->packed);
+        }
         if (err == 0)
-            err = split_value(w, node, doc != NULL ? json_doc_root(doc) : NULL);
-        json_doc_close(doc);
+            err = packed_split(&w->budget, &node->split, value);
     }
-    return err == TG_SYNTAX ? TG_CORRUPT : err;
+    return err;
 }
 
 /* ---- Buffers ---- */
@@ -427,17 +384,18 @@ static int view_text(struct node *node, const struct vector *from, uint32_t begi
     return 0;
 }
 
-static int view_offsets(struct node *node, struct ArrowArrayView *view)
+/* The length of a NULL is 0. */
+static int view_offsets(struct node *node, const struct vector *lengths,
+                        struct ArrowArrayView *view)
 {
-    const struct vector *ends = &node->split;
-    uint32_t *offsets = new_buffer(view, 1, &node->converted, (ends->rows + 1) * sizeof *offsets);
+    uint32_t *offsets =
+        new_buffer(view, 1, &node->converted, (lengths->rows + 1) * sizeof *offsets);
 
     if (offsets == NULL)
         return TG_NOMEM;
     offsets[0] = 0;
-    for (uint32_t i = 0; i < ends->rows; i++)
-        offsets[i + 1] =
-            vector_is_null(ends, i) ? offsets[i] : *(const uint32_t *)vector_fixed(ends, i);
+    for (uint32_t i = 0; i < lengths->rows; i++)
+        offsets[i + 1] = offsets[i] + load_u32le(vector_fixed(lengths, i));
     return 0;
 }
 
@@ -463,13 +421,20 @@ static int view_node(struct node *node, const struct vector *from, uint32_t begi
         return view_text(node, from, begin, rows, view);
     if (node->size == 1)
         return view_fixed(node, from, begin, rows, view);
-    int err = node->type == NANOARROW_TYPE_STRUCT ? 0 : view_offsets(node, view);
+    return node->type == NANOARROW_TYPE_STRUCT ? 0 : view_offsets(node, from, view);
+}
+
+static int view_nested(struct node *node, const struct packed_column *column,
+                       struct ArrowArrayView *view)
+{
+    int err = view_node(node, &column->values, 0, column->values.rows, view);
+
     if (node->type == NANOARROW_TYPE_MAP) {
         view = view->children[0];
-        set_length(view, node[1].split.rows);
+        set_length(view, column->children->values.rows);
     }
-    for (uint32_t at = 1, i = 0; err == 0 && at < node->size; at += node[at].size)
-        err = view_node(&node[at], &node[at].split, 0, node[at].split.rows, view->children[i++]);
+    for (uint32_t at = 1, i = 0; err == 0 && at < node->size; at += node[at].size, i++)
+        err = view_nested(&node[at], &column->children[i], view->children[i]);
     return err;
 }
 
@@ -525,14 +490,16 @@ void arrow_writer_batch(struct arrow_writer *w, const struct vector *columns, ui
 
     if (rows == 0)
         return;
-    w->padding_left = MAX(PADDING_BYTES_MAX - (int64_t)out->len, PADDING_BYTES_MIN);
+    w->budget = (struct packed_split){
+        .pads = true,
+        .padding_left = MAX(PADDING_BYTES_MAX - (int64_t)out->len, PADDING_BYTES_MIN)};
     set_length(&w->view, rows);
     for (int64_t i = 0; out->err == 0 && i < w->view.n_children; i++, node += node->size) {
         TG_CHECK(begin + rows <= columns[i].rows);
         if (node->size == 1)
             out->err = view_node(node, &columns[i], begin, rows, w->view.children[i]);
         else if ((out->err = split_column(w, node, &columns[i], begin, rows)) == 0)
-            out->err = view_node(node, &node->split, 0, rows, w->view.children[i]);
+            out->err = view_nested(node, &node->split, w->view.children[i]);
     }
     if (out->err == 0)
         append_batch(w, out);

@@ -2,10 +2,7 @@
 /* A row's fields are separated by tabs, so that its text is also its line in the error log.
  *
  * Printing and parsing would take most of a load's time. So in each batch, the columns whose values all fit
- * their stored type exactly are copied instead. Lines are then printed on demand.
- *
- * The size of a nested value is known only once it is written, so those are copied row by row, until the batch is
- * full. A batch ends before a nested value that cannot be copied, and the next one has that column as text. */
+ * their stored type exactly are copied instead. Lines are then printed on demand. */
 #include "formats/convert/arrow_rows.h"
 
 #include <inttypes.h>
@@ -14,7 +11,9 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/types/packed.h"
 #include "formats/arrow/arrow_column.h"
+#include "formats/arrow/arrow_nested.h"
 #include "formats/arrow/arrow_reader.h"
 #include "formats/convert/binary_field.h"
 #include "formats/convert/conversion_report.h"
@@ -35,8 +34,8 @@ struct source {
     /* False if the converter rejects a time that is out of range, or ignores it. */
     bool checks_time;
     bool may_copy;
-    struct vector copied;         /* all zero unless may_copy */
-    const struct type_node *tree; /* NULL unless its nested values may be copied */
+    struct vector copied;        /* all zero unless may_copy */
+    struct packed_column nested; /* scratch; all zero unless may_copy and the type is nested */
 };
 
 struct arrow_rows {
@@ -55,9 +54,6 @@ struct arrow_rows {
     uint64_t first_row;           /* of the last batch of fields, likewise */
     const struct vector **values; /* as in struct field_rows */
 
-    struct buf nested;   /* the nested value that is being copied */
-    size_t nested_bytes; /* of those that the batch has */
-    bool prints_nested;  /* the next batch takes all nested values as text */
     struct buf text;
     struct buf literals; /* struct field_literal */
     struct buf changes;  /* struct field_change */
@@ -97,6 +93,7 @@ static void close_copies(struct arrow_rows *a)
     for (uint32_t i = 0; i < a->mapping->field_count; i++) {
         if (a->sources[i].may_copy)
             vector_close(&a->sources[i].copied);
+        packed_column_close(&a->sources[i].nested);
         if (a->sources[i].shown_zone != NULL)
             time_zone_close(a->sources[i].shown_zone);
         free(a->sources[i].shown_zone);
@@ -113,7 +110,6 @@ void arrow_rows_close(struct arrow_rows *a)
     buf_close(&a->unused);
     arrow_reader_close(&a->reader);
     buf_close(&a->input);
-    buf_close(&a->nested);
     buf_close(&a->text);
     buf_close(&a->literals);
     buf_close(&a->changes);
@@ -140,11 +136,10 @@ void arrow_rows_filled(struct arrow_rows *a, size_t n)
 
 size_t arrow_rows_memory(const struct arrow_rows *a)
 {
-    size_t bytes = sizeof *a + a->input.capacity + a->nested.capacity + a->text.capacity +
-                   a->bad_line.capacity;
+    size_t bytes = sizeof *a + a->input.capacity + a->text.capacity + a->bad_line.capacity;
 
     for (uint32_t i = 0; i < a->mapping->field_count; i++)
-        bytes += vector_memory(&a->sources[i].copied);
+        bytes += vector_memory(&a->sources[i].copied) + packed_column_memory(&a->sources[i].nested);
     return bytes + arrow_reader_memory(&a->reader);
 }
 
@@ -268,13 +263,15 @@ static int match_columns(struct arrow_rows *a)
 
         keep_offsets(a, i, &a->sources[i]);
         /* Unless the load names its zone, the converter takes a copied time for one of the table. */
-        a->sources[i].may_copy = reader != NULL && a->sources[i].shown_zone == NULL &&
-                                 !(reader->needs_shift && !a->options->has_zone);
+        a->sources[i].may_copy =
+            reader != NULL && a->sources[i].shown_zone == NULL &&
+            !(reader->needs_shift && !a->options->has_zone) &&
+            (reader->tree == NULL || arrow_field_has_shape(column, reader->tree));
         if (a->sources[i].may_copy)
             vector_init(&a->sources[i].copied, reader->type);
         if (a->sources[i].may_copy && reader->tree != NULL &&
-            arrow_field_has_shape(column, reader->tree))
-            a->sources[i].tree = reader->tree;
+            packed_column_open(&a->sources[i].nested, reader->tree) != 0)
+            return TG_NOMEM;
         a->sources[i].digits_column = is_boolean ? row_mapping_digits_column(m, i) : NULL;
         a->sources[i].as_json = is_boolean
                                     ? row_mapping_spells_booleans(m, i)
@@ -399,63 +396,41 @@ static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
                                               : "makes its row too long");
 }
 
-/* Appends a field's nested value to its vector. Returns false if it needs its text, or the batch is full. */
-static bool copy_nested(struct arrow_rows *a, struct source *s)
-{
-    struct buf *value = &a->nested;
-
-    if (a->nested_bytes >= BATCH_BYTES ||
-        !arrow_field_copy_nested(s->column, a->row, s->tree, &a->options->zone, value))
-        return false;
-    a->nested_bytes += value->len;
-    return (value->len == 0 ? vector_append_null(&s->copied)
-                            : vector_append_bytes(&s->copied, value->data, value->len)) == 0;
-}
-
-enum { ROW_DEFERRED = 1 };
-
-/* Adds the fields that copy_columns has left, and sets *end to the one after the last that it tried. Returns 0,
- * ROW_DEFERRED if the row must begin the next batch, or an error of add_field. */
+/* Adds the fields that copy_columns has left, and sets *end to the one after the last that it tried. Returns 0 or
+ * an error of add_field. */
 static int add_row(struct arrow_rows *a, uint32_t row, uint32_t *end)
 {
-    const size_t text_len = a->text.len, nested_bytes = a->nested_bytes;
     uint32_t field = 0;
     int err = 0;
 
-    for (; err == 0 && field < a->mapping->field_count; field++) {
-        struct source *s = &a->sources[field];
-
-        if (a->values[field] != NULL && (s->tree == NULL || copy_nested(a, s)))
-            continue;
-        if (a->values[field] != NULL && row > 0) {
-            a->text.len = text_len;
-            a->nested_bytes = nested_bytes;
-            return ROW_DEFERRED;
-        }
-        a->values[field] = NULL;
-        err = add_field(a, row, field);
-    }
+    for (; err == 0 && field < a->mapping->field_count; field++)
+        if (a->values[field] == NULL)
+            err = add_field(a, row, field);
     *end = field;
     return err;
 }
 
-/* Sets a->values for the next `count` rows. The vectors of nested values stay empty. Returns false if the strings
- * of these rows are too many bytes for a batch. */
+static enum arrow_copy copy_column(const struct arrow_rows *a, struct source *s, uint32_t count,
+                                   size_t *bytes_left)
+{
+    const struct time_zone *zone = &a->options->zone;
+
+    if (!s->may_copy)
+        return ARROW_NEEDS_TEXT;
+    if (type_is_nested(s->copied.type))
+        return arrow_nested_copy(s->column, a->row, count, zone, bytes_left, &s->nested,
+                                 &s->copied);
+    return arrow_column_copy(s->column, a->row, count, zone, bytes_left, &s->copied);
+}
+
+/* Sets a->values for the next `count` rows. Returns false if their strings and nested values are too many bytes
+ * for a batch. */
 static bool copy_columns(struct arrow_rows *a, uint32_t count, size_t *bytes_left)
 {
     *bytes_left = BATCH_BYTES;
     for (uint32_t i = 0; i < a->mapping->field_count; i++) {
         struct source *s = &a->sources[i];
-
-        if (s->tree != NULL) {
-            vector_clear(&s->copied);
-            a->values[i] = a->prints_nested ? NULL : &s->copied;
-            continue;
-        }
-        const enum arrow_copy result =
-            s->may_copy ? arrow_column_copy(s->column, a->row, count, &a->options->zone, bytes_left,
-                                            &s->copied)
-                        : ARROW_NEEDS_TEXT;
+        const enum arrow_copy result = copy_column(a, s, count, bytes_left);
 
         if (result == ARROW_TOO_MANY_BYTES && count > 1)
             return false;
@@ -468,7 +443,7 @@ static bool copy_columns(struct arrow_rows *a, uint32_t count, size_t *bytes_lef
 static bool is_copied(const struct arrow_rows *a)
 {
     for (uint32_t i = 0; i < a->mapping->field_count; i++)
-        if (a->values[i] == NULL || a->sources[i].tree != NULL)
+        if (a->values[i] == NULL)
             return false;
     return true;
 }
@@ -481,14 +456,20 @@ static bool has_copies(const struct arrow_rows *a)
     return false;
 }
 
-/* The least size that the copied values of these rows could have as text. Nested ones count as they are stored. */
+/* The least size that the copied values of these rows could have as text. */
 static uint64_t copied_bytes(const struct arrow_rows *a, uint32_t rows)
 {
-    uint64_t bytes = a->nested_bytes;
+    uint64_t bytes = 0;
 
-    for (uint32_t i = 0; rows > 0 && i < a->mapping->field_count; i++)
-        if (a->values[i] != NULL && a->sources[i].tree == NULL)
-            bytes += rows + (a->values[i]->width > 0 ? rows : a->values[i]->ends[rows - 1]);
+    for (uint32_t i = 0; rows > 0 && i < a->mapping->field_count; i++) {
+        const struct vector *values = a->values[i];
+
+        if (values == NULL)
+            continue;
+        const uint32_t growth = type_is_nested(values->type) ? PACKED_GROWTH_MAX : 1;
+
+        bytes += rows + (values->width > 0 ? rows : values->ends[rows - 1] / growth);
+    }
     return bytes;
 }
 
@@ -546,14 +527,10 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
     buf_clear(&a->text);
     buf_clear(&a->literals);
     buf_clear(&a->changes);
-    a->nested_bytes = 0;
     if (is_copied(a))
         a->row += batch->rows = count;
-    for (; err == 0 && batch->rows < count && a->text.len + a->nested_bytes < BATCH_BYTES;
-         a->row++) {
-        if ((err = add_row(a, batch->rows, &field)) == ROW_DEFERRED)
-            break;
-        if (err == 0) {
+    for (; err == 0 && batch->rows < count && a->text.len < BATCH_BYTES; a->row++) {
+        if ((err = add_row(a, batch->rows, &field)) == 0) {
             batch->rows++;
             batch->literal_count = (uint32_t)(a->literals.len / sizeof(struct field_literal));
             batch->change_count = (uint32_t)(a->changes.len / sizeof(struct field_change));
@@ -562,12 +539,7 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
     if (buf_reserve(&a->text, TEXT_SLACK) != 0 || a->literals.err != 0 || a->changes.err != 0)
         return TG_NOMEM;
     memset(a->text.data + a->text.len, 0, TEXT_SLACK);
-    /* Columns that need their text in alternate rows would otherwise end each batch after one row. */
-    a->prints_nested =
-        err == ROW_DEFERRED && batch->rows < count / 8 && a->nested_bytes < BATCH_BYTES / 8;
-    if (err == ROW_DEFERRED) /* such rows may be frequent, and must not keep the batches small */
-        err = 0;
-    else if (batch->rows < count || bytes_left >= BATCH_BYTES / 2)
+    if (batch->rows < count || bytes_left >= BATCH_BYTES / 2)
         a->window = MIN(2 * (batch->rows < count ? batch->rows + 1 : a->window), a->batch_rows);
     batch->values = has_copies(a) ? a->values : NULL;
     batch->text = (const char *)a->text.data;

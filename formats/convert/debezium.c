@@ -11,6 +11,8 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/utf8.h"
+#include "common/types/packed.h"
+#include "common/types/packed_text.h"
 #include "common/types/type_binary.h"
 #include "common/types/type_tree.h"
 #include "formats/convert/big_number.h"
@@ -55,6 +57,23 @@ bool debezium_is_placeholder(struct slice text)
         if (slice_equal(text, FORMS[i]))
             return true;
     return false;
+}
+
+bool debezium_is_nested_placeholder(struct slice value)
+{
+    const size_t letters = strlen(DEBEZIUM_PLACEHOLDER);
+    struct slice members = value;
+    struct buf text = BUF_INIT;
+    struct packed_item root;
+
+    /* Few values need printing: a placeholder is short, and has one member or one for each letter. */
+    if (value.len > 2 * letters * sizeof(union type_value) || !packed_read(&members, &root) ||
+        (root.count != 1 && root.count != letters))
+        return false;
+    packed_print(value, &text);
+    const bool is_placeholder = text.err != 0 || debezium_is_placeholder(buf_slice(&text));
+    buf_close(&text);
+    return is_placeholder;
 }
 
 struct decoder {

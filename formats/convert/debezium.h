@@ -16,6 +16,8 @@
 
 /* Whether the text, or compact JSON, is one of the forms of the placeholder. None is shorter than it. */
 bool debezium_is_placeholder(struct slice text);
+/* The same for a packed value. Also true if there is no memory to tell, so that none is stored. */
+bool debezium_is_nested_placeholder(struct slice value);
 
 struct debezium_message {
     const struct json_value *value;

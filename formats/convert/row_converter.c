@@ -547,6 +547,8 @@ static bool check_placeholders(struct row_converter *c, uint32_t rows, uint32_t 
 {
     const struct vector *column = &c->columns[index];
     const uint8_t *deletes = ignored_rows(c, &c->mapping->targets[index]);
+    bool (*const is_placeholder)(struct slice) =
+        type_is_nested(column->type) ? debezium_is_nested_placeholder : debezium_is_placeholder;
     bool any = false;
 
     if (c->options->format != LOAD_JSON || column->width > 0 || c->options->keep_placeholders ||
@@ -555,7 +557,7 @@ static bool check_placeholders(struct row_converter *c, uint32_t rows, uint32_t 
     for (uint32_t r = 0; r < rows; r++) {
         const struct slice value = vector_bytes(column, r);
 
-        if (value.len >= strlen(DEBEZIUM_PLACEHOLDER) && debezium_is_placeholder(value) &&
+        if (value.len >= strlen(DEBEZIUM_PLACEHOLDER) && is_placeholder(value) &&
             !vector_is_null(column, r) && (deletes == NULL || deletes[r] == 0)) {
             drop(c, r, DROP_PLACEHOLDER, index);
             any = true;

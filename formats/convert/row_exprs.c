@@ -215,6 +215,10 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
         if (value != NULL && expr_type(value).kind == TYPE_JSON && type_is_bytes(target->type) &&
             target->type.kind != TYPE_JSON && target->type.kind != TYPE_VARIANT)
             value = expr_cast(m->program, value, (struct column_type){.kind = TYPE_STRING});
+        /* The converter checks the text of a nested value, which may have other element types. */
+        if (value != NULL && type_is_nested(expr_type(value)) && type_is_nested(target->type))
+            value =
+                expr_assign(m->program, value, (struct column_type){.kind = TYPE_STRING}, false);
         if (declared_type_is_boolean(target->declared.column))
             value = expr_boolean_digit(m->program, value);
         if (s->options->exact != EXACT_OFF)

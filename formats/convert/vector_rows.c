@@ -16,6 +16,8 @@
 #include "common/base/endian.h"
 #include "common/base/memory_account.h"
 #include "common/base/utf8.h"
+#include "common/types/packed_columns.h"
+#include "common/types/packed_text.h"
 #include "common/types/type_binary.h"
 #include "common/types/type_fast.h"
 #include "common/types/type_widen.h"
@@ -139,9 +141,10 @@ uint64_t vector_rows_count(struct slice body)
 struct column {
     struct vector given; /* from the pieces that were read last */
     bool piece_has_nulls;
-    bool is_binary;       /* strings keep their bytes, so the target decides what they are */
-    bool may_copy;        /* see field_rows.values */
-    struct vector copied; /* all zero unless may_copy */
+    bool is_binary;              /* strings keep their bytes, so the target decides what they are */
+    bool may_copy;               /* see field_rows.values */
+    struct vector copied;        /* all zero unless may_copy */
+    struct packed_column nested; /* scratch; all zero unless `copied` is of a nested type */
 };
 
 struct vector_rows {
@@ -181,6 +184,9 @@ int vector_rows_open(const struct row_mapping *mapping, const struct load_option
         r->columns[i].may_copy = target != NULL;
         if (target != NULL)
             vector_init(&r->columns[i].copied, target->type);
+        if (target != NULL && target->tree != NULL &&
+            packed_column_open(&r->columns[i].nested, target->tree) != 0)
+            return TG_NOMEM;
     }
     r->values = tg_must_calloc(count, sizeof *r->values);
     r->begins = memory_calloc((size_t)r->batch_rows * count * sizeof *r->begins);
@@ -197,6 +203,7 @@ void vector_rows_close(struct vector_rows *r)
             vector_close(&c->given);
         if (c->may_copy)
             vector_close(&c->copied);
+        packed_column_close(&c->nested);
     }
     buf_close(&r->input);
     buf_close(&r->text);
@@ -213,7 +220,8 @@ size_t vector_rows_memory(const struct vector_rows *r)
     size_t bytes = r->input.capacity + r->text.capacity + r->bad_line.capacity;
 
     for (const struct column *c = r->columns; c < r->columns + r->column_count; c++)
-        bytes += vector_memory(&c->given) + vector_memory(&c->copied);
+        bytes +=
+            vector_memory(&c->given) + vector_memory(&c->copied) + packed_column_memory(&c->nested);
     return bytes;
 }
 
@@ -298,7 +306,7 @@ static int read_values(struct column *c, uint32_t rows, const uint8_t **from)
 
 static bool holds_text(const struct column *c)
 {
-    return c->given.width == 0 && !c->is_binary;
+    return c->given.width == 0 && !c->is_binary && !type_is_nested(c->given.type);
 }
 
 /* Replaces the given rows with those of one piece, or of several small ones. There may be none. */
@@ -338,13 +346,33 @@ static bool copy_strings(struct column *c, uint32_t row, uint32_t rows)
     const struct column_type type = c->copied.type;
     const size_t limit = type.kind == TYPE_STRING ? STRING_BYTES_MAX : type.length;
 
-    if (c->copied.width > 0 || type_is_document(type) || type_is_nested(c->given.type))
+    if (c->copied.width > 0 || type_is_document(type))
         return false;
     if (bytes_of_rows(&c->given, row, rows).len > limit)
         for (uint32_t i = row; i < row + rows; i++)
             if (vector_bytes(&c->given, i).len > limit)
                 return false;
     return vector_append_range(&c->copied, &c->given, row, rows) == 0;
+}
+
+/* Splitting succeeds only if the values have the column's type. */
+static bool copy_nested(struct column *c, uint32_t row, uint32_t rows)
+{
+    struct packed_split split = {0};
+
+    if (!type_is_nested(c->copied.type))
+        return false;
+    packed_column_clear(&c->nested);
+    for (uint32_t i = row; i < row + rows; i++) {
+        const struct slice value = vector_bytes(&c->given, i);
+
+        if (!vector_is_null(&c->given, i) &&
+            (value.len == 0 || packed_split(&split, &c->nested, value) != 0 ||
+             packed_check_length(value, PACKED_FULL, STRING_BYTES_MAX) != 0))
+            return false;
+    }
+    return packed_column_fits(&c->nested) &&
+           vector_append_range(&c->copied, &c->given, row, rows) == 0;
 }
 
 /* Numbers are laid out as in Arrow. Only floats and booleans have another text there. */
@@ -393,6 +421,8 @@ static bool copy_values(struct column *c, uint32_t row, uint32_t rows)
     const struct column_type from = c->given.type, to = c->copied.type;
 
     vector_clear(&c->copied);
+    if (type_is_nested(from))
+        return copy_nested(c, row, rows);
     if (type_is_bytes(from))
         return copy_strings(c, row, rows);
     if (from.kind <= TYPE_DECIMAL)
@@ -405,12 +435,24 @@ static bool copy_values(struct column *c, uint32_t row, uint32_t rows)
 
 /* ---- Text ---- */
 
+static void print_nested(const struct column *c, struct slice value, struct buf *out)
+{
+    struct buf text = BUF_INIT;
+
+    packed_print(value, c->is_binary ? &text : out);
+    if (c->is_binary && out->err == 0 && (out->err = text.err) == 0)
+        binary_append_text(buf_slice(&text), out);
+    buf_close(&text);
+}
+
 static void print_value(const struct column *c, uint32_t row, struct buf *out)
 {
     const struct vector *v = &c->given;
 
     if (vector_is_null(v, row))
         buf_append_str(out, "\\N");
+    else if (type_is_nested(v->type))
+        print_nested(c, vector_bytes(v, row), out);
     else if (v->width == 0 && c->is_binary)
         binary_append_text(vector_bytes(v, row), out);
     else if (v->width == 0)

@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/json.h"
+#include "common/types/packed_text.h"
 #include "common/types/type_binary.h"
 #include "common/types/type_print.h"
 
@@ -19,6 +20,7 @@ enum {
     WIDE_TILE_ROWS = 16, /* ...or this many with short strings; fewer would not share the work */
     COPY_BYTES = 16,     /* copies may overrun source and destination by this much */
     JSON_GROWTH_MAX = 6, /* a byte as \u00XX */
+    NESTED_GROWTH = 4,   /* of a packed value when it is printed, seldom exceeded */
     CSV_GROWTH_MAX = 2   /* a quote doubled, or a byte in hexadecimal */
 };
 
@@ -29,6 +31,8 @@ struct result_slot {
     bool is_json;  /* the value is JSON text */
     uint8_t *lead; /* JSON: key and colon, padded by COPY_BYTES */
     size_t lead_len;
+    bool is_nested;
+    struct vector texts; /* if is_nested: those of the current tile */
 };
 
 /* ---- Lifecycle ---- */
@@ -67,6 +71,9 @@ int result_writer_open(struct result_writer *writer, enum result_format format,
         slot->is_real = type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE;
         slot->is_bare = type_json_is_bare(type);
         slot->is_json = type_is_document(type);
+        slot->is_nested = type_is_nested(type);
+        vector_init(&slot->texts, type);
+        writer->has_nested |= slot->is_nested;
         if (format == RESULT_JSON_LINES && make_lead(slot, columns[i].name) != 0) {
             result_writer_close(writer);
             return TG_NOMEM;
@@ -78,8 +85,10 @@ int result_writer_open(struct result_writer *writer, enum result_format format,
 
 void result_writer_close(struct result_writer *writer)
 {
-    for (uint32_t i = 0; i < writer->column_count; i++)
+    for (uint32_t i = 0; i < writer->column_count; i++) {
         free(writer->slots[i].lead);
+        vector_close(&writer->slots[i].texts);
+    }
     free(writer->slots);
     memset(writer, 0, sizeof *writer);
 }
@@ -269,7 +278,20 @@ static void json_column(const struct result_slot *slot, const struct vector *vec
     }
 }
 
-/* Returns an upper bound on the formatted size of each row of the tile. */
+/* The values of a column of the tile, from row `begin` on. */
+struct source {
+    const struct vector *vector;
+    uint32_t begin;
+};
+
+static struct source source_of(const struct result_slot *slot, const struct vector *vector,
+                               uint32_t begin)
+{
+    return slot->texts.rows > 0 ? (struct source){&slot->texts, 0} : (struct source){vector, begin};
+}
+
+/* Returns an upper bound on the formatted size of each row of the tile. Until the nested values have been
+ * printed, it is an estimate. */
 static size_t max_row_bytes(const struct result_writer *writer, const struct vector *vectors,
                             const struct tile *tile)
 {
@@ -277,13 +299,42 @@ static size_t max_row_bytes(const struct result_writer *writer, const struct vec
     size_t needed = writer->row_bytes;
 
     for (uint32_t c = 0; c < writer->column_count; c++) {
+        const struct result_slot *slot = &writer->slots[c];
+        const struct source from = source_of(slot, &vectors[c], tile->begin);
         size_t longest = 0;
 
         for (uint32_t i = 0; vectors[c].width == 0 && i < tile->count; i++)
-            longest = MAX(longest, vector_bytes(&vectors[c], tile->begin + i).len);
-        needed += longest * growth;
+            longest = MAX(longest, vector_bytes(from.vector, from.begin + i).len);
+        needed += longest * growth * (slot->is_nested && slot->texts.rows == 0 ? NESTED_GROWTH : 1);
     }
     return needed;
+}
+
+/* Shortens the tile to fit its limit. Returns the space that each row needs, with `prefix_len` more. */
+static size_t fit_tile(const struct result_writer *writer, const struct vector *vectors,
+                       size_t prefix_len, struct tile *tile)
+{
+    const size_t stride = prefix_len + max_row_bytes(writer, vectors, tile);
+    const size_t limit = MAX(TILE_BYTES, WIDE_TILE_ROWS * writer->row_bytes);
+
+    if (tile->count * stride > limit)
+        tile->count = (uint32_t)MAX(limit / stride, 1);
+    return stride;
+}
+
+/* Prints the nested values of the rows that are likely to fit the tile, and removes the other rows. */
+static int print_nested(struct result_writer *writer, const struct vector *vectors,
+                        struct tile *tile)
+{
+    int err = 0;
+
+    for (uint32_t c = 0; c < writer->column_count; c++)
+        vector_clear(&writer->slots[c].texts);
+    fit_tile(writer, vectors, 0, tile);
+    for (uint32_t c = 0; c < writer->column_count && err == 0; c++)
+        if (writer->slots[c].is_nested)
+            err = packed_print_rows(&vectors[c], tile->begin, tile->count, &writer->slots[c].texts);
+    return err;
 }
 
 void result_writer_header(const struct result_writer *writer, const char *prefix, struct buf *out)
@@ -309,11 +360,13 @@ uint32_t result_writer_rows(struct result_writer *writer, const struct vector *v
     const char *text = prefix == NULL ? "" : json ? prefix->json : prefix->csv;
     const size_t len = strlen(text);
     struct tile tile = {.begin = begin, .count = MIN(end - begin, TILE_ROWS)};
-    const size_t stride = len + max_row_bytes(writer, vectors, &tile);
-    const size_t limit = MAX(TILE_BYTES, WIDE_TILE_ROWS * writer->row_bytes);
 
-    if (tile.count * stride > limit)
-        tile.count = (uint32_t)MAX(limit / stride, 1);
+    if (writer->has_nested && out->err == 0)
+        out->err = print_nested(writer, vectors, &tile);
+    if (out->err != 0)
+        return tile.count;
+    const size_t stride = fit_tile(writer, vectors, len, &tile);
+
     if (buf_reserve(out, tile.count * stride) != 0)
         return tile.count;
     uint8_t *const first = out->data + out->len;
@@ -321,11 +374,15 @@ uint32_t result_writer_rows(struct result_writer *writer, const struct vector *v
         first[i * stride] = '{';
         tile.to[i] = put_bytes(first + i * stride + json, (const uint8_t *)text, len);
     }
-    for (uint32_t c = 0; c < writer->column_count; c++)
+    for (uint32_t c = 0; c < writer->column_count; c++) {
+        const struct source from = source_of(&writer->slots[c], &vectors[c], begin);
+
+        tile.begin = from.begin;
         if (json)
-            json_column(&writer->slots[c], &vectors[c], &tile, out);
+            json_column(&writer->slots[c], from.vector, &tile, out);
         else
-            csv_column(&writer->slots[c], &vectors[c], &tile);
+            csv_column(&writer->slots[c], from.vector, &tile);
+    }
     uint8_t *to = first;
     for (uint32_t i = 0; i < tile.count; i++) {
         size_t bytes = (size_t)(tile.to[i] - (first + i * stride)) - (writer->column_count > 0);

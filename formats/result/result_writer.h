@@ -30,6 +30,7 @@ struct result_writer {
     const struct result_column *columns;
     struct result_slot *slots; /* precomputed formatting per column; owned */
     size_t row_bytes;          /* maximum row size, excluding string contents */
+    bool has_nested;
 };
 
 /* Borrows columns. Returns 0 or TG_NOMEM. */

@@ -3,6 +3,7 @@
 #include "formats/result/sql_result.h"
 
 #include "common/base/knob.h"
+#include "common/types/packed_text.h"
 #include "common/types/type_widen.h"
 
 static bool is_arrow(const struct sql_result *r)
@@ -44,6 +45,8 @@ static int append_column(const struct vector *from, uint32_t begin, uint32_t row
 {
     if (!type_same_layout(from->type, to->type))
         return TG_CORRUPT;
+    if (type_is_nested(from->type))
+        return packed_print_rows(from, begin, rows, to);
     return vector_append_range(to, from, begin, rows);
 }
 

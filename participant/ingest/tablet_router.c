@@ -10,6 +10,7 @@
 #include "common/base/knob.h"
 #include "common/catalog/row_key.h"
 #include "common/proto/feature.h"
+#include "common/types/packed_text.h"
 #include "participant/storage/store/rowset_store.h"
 
 enum {
@@ -691,12 +692,8 @@ int tablet_router_release(struct tablet_router *router, size_t memory_limit)
     return err;
 }
 
-int tablet_router_add(struct tablet_router *router, const struct row_batch *batch,
-                      const uint32_t *partitions, size_t memory_limit)
+static int add(struct tablet_router *r, const struct row_batch *batch, const uint32_t *partitions)
 {
-    struct tablet_router *r = router;
-
-    r->memory_limit = memory_limit;
     if (continues_first(r, batch))
         return extend_first(r, batch, partitions);
     int err = batch->rows > 0 ? distribute_first(r) : 0;
@@ -718,6 +715,45 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
     }
     r->rows += batch->count;
     return err != 0 ? err : shrink(r);
+}
+
+/* Adds the batch with the text of its nested values. */
+static int add_printed(struct tablet_router *r, const struct row_batch *batch,
+                       const uint32_t *partitions)
+{
+    const uint32_t count = schema_stored_count(&r->plan->schema); /* with the rows' rules */
+    struct row_batch printed = *batch;
+    int err = 0;
+
+    printed.columns = tg_must_calloc(count, sizeof *printed.columns);
+    for (uint32_t i = 0; i < count && err == 0; i++) {
+        const struct vector *column = &batch->columns[i];
+
+        printed.columns[i] = *column;
+        if (type_is_nested(column->type)) {
+            vector_init(&printed.columns[i], column->type);
+            err = packed_print_rows(column, 0, column->rows, &printed.columns[i]);
+        }
+    }
+    if (err == 0)
+        err = add(r, &printed, partitions);
+    for (uint32_t i = 0; i < count; i++)
+        if (type_is_nested(printed.columns[i].type))
+            vector_close(&printed.columns[i]);
+    free(printed.columns);
+    return err;
+}
+
+int tablet_router_add(struct tablet_router *router, const struct row_batch *batch,
+                      const uint32_t *partitions, size_t memory_limit)
+{
+    router->memory_limit = memory_limit;
+    /* Below this level a replica may be of a release that knows nested values only as text. */
+    if (!level_has(router->plan->feature_level, FEATURE_SAFE_DEFAULTS))
+        for (uint32_t i = 0; i < batch->column_count; i++)
+            if (type_is_nested(batch->columns[i].type))
+                return add_printed(router, batch, partitions);
+    return add(router, batch, partitions);
 }
 
 int tablet_router_finish(struct tablet_router *router)

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/catalog/schema_change.h"
+#include "common/types/type_reshape.h"
 #include "participant/read/table_diff.h"
 #include "participant/storage/rowset/shared_keys.h"
 
@@ -113,6 +114,20 @@ static bool is_listed(const struct read_terms *terms, uint32_t column_id)
     return false;
 }
 
+/* The default of a column, as a read returns it. */
+static int read_default(const struct schema_column *column, struct buf *value)
+{
+    struct buf stored = schema_default_value(column);
+
+    if (column->tree == NULL || stored.err != 0) {
+        *value = stored;
+        return stored.err;
+    }
+    const int err = type_reshape(buf_slice(&stored), column->tree, value);
+    buf_close(&stored);
+    return err;
+}
+
 static int list_omitted(const struct read_terms *terms, struct search *search)
 {
     const struct schema *schema = search->schema;
@@ -124,10 +139,11 @@ static int list_omitted(const struct read_terms *terms, struct search *search)
             continue;
         struct omitted_column *omitted = &search->omitted[search->count++];
         omitted->column = column;
-        if (column->default_kind == DEFAULT_TEXT)
-            omitted->default_value = schema_default_value(column);
-        if (omitted->default_value.err != 0)
-            return omitted->default_value.err;
+        const int err = column->default_kind == DEFAULT_TEXT
+                            ? read_default(column, &omitted->default_value)
+                            : 0;
+        if (err != 0)
+            return err;
     }
     return 0;
 }

@@ -15,6 +15,7 @@
 #include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
+#include "common/types/packed_text.h"
 #include "participant/storage/block/rowset_block.h"
 #include "participant/storage/index/tablet_scan.h"
 
@@ -180,8 +181,12 @@ static int encode_rows(struct tablet_scan *cursor, const struct msg_read_tablet 
 
     if (err != 0 || *rows == 0)
         return err;
-    for (uint32_t i = 0; i < count; i++)
+    for (uint32_t i = 0; i < count; i++) {
         ids[i] = message->columns[i];
+        if (type_is_nested(vectors[i].type) && !message->takes_packed &&
+            (err = packed_print_in_place(&vectors[i])) != 0)
+            return tg_fail(msg, err, "could not print column %u: %s", ids[i], tg_strerror(err));
+    }
     if (versions)
         ids[count++] = COLUMN_ID_VERSION;
     for (uint32_t i = 0; i < count; i++)

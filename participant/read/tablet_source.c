@@ -11,6 +11,7 @@
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
+#include "common/types/type_reshape.h"
 #include "participant/link/peer_monitor.h"
 #include "participant/read/tablet_reader.h"
 #include "participant/storage/block/rowset_block.h"
@@ -132,6 +133,7 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     message->include_deleted = read->include_deleted;
     message->in_key_order = read->in_key_order;
     message->with_versions = read->with_versions;
+    message->takes_packed = true;
     if (read->mode == READ_TABLET_ROWS) {
         message->hidden = read->point->hidden;
         message->only_load = read->only_load;
@@ -189,6 +191,17 @@ static int next_local(struct tablet_source *source, uint32_t max, struct vector 
     return source->message.position.err;
 }
 
+/* A replica of a release before level 6 sends nested values as text. These are the last `rows` of a column. */
+static int pack_text(const struct tablet_source *source, uint32_t id, uint32_t rows,
+                     struct vector *values)
+{
+    const struct schema *schema = &source->message.schema;
+    const int at = schema_find_id(schema, id);
+
+    TG_CHECK(at >= 0);
+    return vector_reshape(values, values->rows - rows, schema->columns[at].tree, false);
+}
+
 static int decode_block(struct tablet_source *source, struct slice payload, struct vector *out,
                         struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
@@ -205,6 +218,8 @@ static int decode_block(struct tablet_source *source, struct slice payload, stru
 
         err = at < 0 ? TG_CORRUPT
                      : block_decode_column(source->decoder, &block, (uint32_t)at, &out[i], msg);
+        if (err == 0 && type_is_nested(out[i].type))
+            err = pack_text(source, source->message.columns[i], block.rows, &out[i]);
     }
     if (err == 0 && versions != NULL) {
         int at = block_find(&block, COLUMN_ID_VERSION);

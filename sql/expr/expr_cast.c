@@ -449,7 +449,8 @@ static const struct expr_function PARSE_WIDE = {.row = parse_wide, .wide = WIDE_
 
 static struct expr *as_text(struct expr_program *p, struct expr *value)
 {
-    return type_is_bytes(value->type) ? value : expr_call(p, &PRINT, EXPR_TYPE(STRING), &value, 1);
+    return type_is_bytes(value->type) ? expr_nested_text(p, value)
+                                      : expr_call(p, &PRINT, EXPR_TYPE(STRING), &value, 1);
 }
 
 /* The text from which a value of `type` is parsed. */
@@ -669,7 +670,7 @@ struct expr *expr_assign(struct expr_program *p, struct expr *value, struct colu
     if (type_is_bytes(type) && value->type.kind == TYPE_VARBINARY && type.kind != TYPE_VARBINARY)
         return expr_cast(p, value, EXPR_TYPE(STRING));
     if (type_is_bytes(type))
-        return as_text(p, value);
+        return type_is_nested(type) && type_is_nested(value->type) ? value : as_text(p, value);
     /* Unlike a condition, a column does not take any JSON number for true. */
     if (type.kind == TYPE_BOOLEAN && json_key_applies(value->type) &&
         (value = as_text_for(p, value, EXPR_TYPE(DOUBLE))) == NULL)

@@ -9,6 +9,8 @@
 
 #include "common/base/check.h"
 #include "common/base/memory_account.h"
+#include "common/types/packed_text.h"
+#include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
 #include "sql/expr/decimal.h"
 
@@ -448,8 +450,8 @@ static struct expr **calls_with(struct expr_program *p, struct expr *const *args
     return newest != NULL ? &newest->calls : &p->calls;
 }
 
-struct expr *expr_call(struct expr_program *p, const struct expr_function *function,
-                       struct column_type type, struct expr *const *args, uint32_t count)
+static struct expr *add_call(struct expr_program *p, const struct expr_function *function,
+                             struct column_type type, struct expr *const *args, uint32_t count)
 {
     struct expr *e;
 
@@ -503,4 +505,55 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
     if (e->is_constant && p->err == 0 && !(expr_state_at(e->column, 0) & EXPR_FAULTS))
         e->is_wide = false;
     return p->err == 0 ? e : NULL;
+}
+
+/* ---- Calls with nested arguments ---- */
+
+static uint8_t print_nested(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    struct buf *text = &e->program->text;
+
+    packed_print(v[0].s, text);
+    if (text->err != TG_CORRUPT)
+        return expr_return_text(e, out);
+    expr_fail(e->program, TG_CORRUPT, "a nested value is damaged");
+    return EXPR_NULL;
+}
+
+struct expr *expr_nested_text(struct expr_program *p, struct expr *value)
+{
+    static const struct expr_function PRINT_NESTED = {.row = print_nested};
+
+    if (p->err != 0 || !type_is_nested(value->type) || value->function == &PRINT_NESTED)
+        return value;
+    return add_call(p, &PRINT_NESTED, value->type, &value, 1);
+}
+
+static bool needs_text(const struct expr_function *function, struct column_type type,
+                       struct expr *const *args, uint32_t count)
+{
+    bool has_nested = false,
+         are_comparable = function->signature != NULL && function->signature[0] == '=';
+
+    for (uint32_t i = 0; i < count; i++) {
+        has_nested |= type_is_nested(args[i]->type);
+        are_comparable = are_comparable && args[i]->tree != NULL &&
+                         type_tree_equal(args[i]->tree, args[0]->tree);
+    }
+    return has_nested && !are_comparable && !function->takes_packed && !type_is_nested(type) &&
+           function->wide != WIDE_IS_NULL;
+}
+
+struct expr *expr_call(struct expr_program *p, const struct expr_function *function,
+                       struct column_type type, struct expr *const *args, uint32_t count)
+{
+    if (p->err != 0 || !needs_text(function, type, args, count))
+        return add_call(p, function, type, args, count);
+    struct expr **texts = tg_must_calloc(count, sizeof(struct expr *));
+
+    for (uint32_t i = 0; i < count; i++)
+        texts[i] = expr_nested_text(p, args[i]);
+    struct expr *e = add_call(p, function, type, texts, count);
+    free(texts);
+    return e;
 }

@@ -99,7 +99,8 @@ struct expr_function {
     enum expr_wide wide;
     bool divides_again; /* expr_store_wide does not use the rounded quotients below it */
     bool is_random;
-    bool takes_set; /* as its second argument; its own result is no set */
+    bool takes_packed; /* otherwise it gets the text of a nested argument; see expr_call */
+    bool takes_set;    /* as its second argument; its own result is no set */
     bool
         has_members; /* it gets a set of constants (expr_set.h), so calls are not folded or shared */
     const char *expects; /* what its argument must be, such as "a number", for expr_loss_print */
@@ -218,7 +219,8 @@ uint8_t expr_no_memory(struct expr_program *p);
 enum expr_class expr_class_of(struct column_type type);
 struct expr *expr_literal(struct expr_program *p, struct column_type type,
                           struct expr_value *value);
-/* A call whose arguments already have the right types. */
+/* A call whose arguments already have the right types. A function gets the text of a nested argument, unless it
+ * has takes_packed, only passes the value on, or compares values of one type. */
 struct expr *expr_call(struct expr_program *p, const struct expr_function *function,
                        struct column_type type, struct expr *const *args, uint32_t count);
 
@@ -233,6 +235,8 @@ struct expr_mark expr_mark_nodes(const struct expr_program *p);
 /* Frees the nodes that were made since the mark, to which nothing may refer. They count toward no limit. */
 void expr_discard_nodes(struct expr_program *p, struct expr_mark mark);
 
+/* A nested value as its text, of the same type but without element types. Returns any other value unchanged. */
+struct expr *expr_nested_text(struct expr_program *p, struct expr *value);
 /* Makes space in e->result for `bytes` more. False after an error. */
 bool expr_reserve_text(struct expr *e, size_t bytes);
 
@@ -370,7 +374,8 @@ static EXPR_INLINE void expr_store(struct expr *e, uint32_t row, uint8_t state,
 
     if (state == EXPR_VALUE && e->family == CLASS_EXACT && (v->i < e->min || v->i > e->max))
         state = EXPR_OVERFLOW;
-    if (state == EXPR_VALUE && e->layout == LAYOUT_BYTES && v->s.len > STRING_BYTES_MAX)
+    if (state == EXPR_VALUE && e->layout == LAYOUT_BYTES && v->s.len > STRING_BYTES_MAX &&
+        !type_is_nested(e->type)) /* whatever makes a nested value limits its text */
         state = EXPR_TOO_LONG;
     if (state != EXPR_VALUE) {
         result->has_nulls = true;

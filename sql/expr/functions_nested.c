@@ -1,15 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Builds and reads ARRAY, MAP and STRUCT values, with the functions of Doris.
  *
- * A value is JSON text in the form that a column stores, and its element types are in expr.tree. A new
- * value is first written loosely, with every scalar in quotes, and then parsed as a load would parse it.
- * Equal values of one type therefore have equal text. */
+ * A value is packed as a column stores it, and its element types are in expr.tree. A new value is first
+ * written loosely, with every scalar in quotes, and then parsed as a load would parse it. Equal values of
+ * one type therefore have equal bytes. */
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
 #include "common/base/ascii.h"
 #include "common/base/json.h"
+#include "common/types/packed.h"
+#include "common/types/packed_text.h"
+#include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
 #include "sql/expr/expr_node.h"
 
@@ -114,7 +118,14 @@ static uint8_t normalize(struct expr *e, struct slice loose, struct expr_value *
 
 static uint8_t convert(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    return normalize(e, v[0].s, out);
+    struct buf text = BUF_INIT;
+
+    packed_print(v[0].s, &text);
+    const uint8_t state = text.err == TG_NOMEM ? expr_no_memory(e->program)
+                          : text.err != 0      ? EXPR_MALFORMED
+                                               : normalize(e, buf_slice(&text), out);
+    buf_close(&text);
+    return state;
 }
 
 static uint8_t build(struct expr *e, const struct expr_value *v, struct expr_value *out)
@@ -136,7 +147,7 @@ static uint8_t build(struct expr *e, const struct expr_value *v, struct expr_val
         if (v[i].state != EXPR_VALUE)
             buf_append_str(&text, "null");
         else if (type_is_nested(e->args[i]->type))
-            buf_append(&text, v[i].s.data, v[i].s.len);
+            packed_print(v[i].s, &text);
         else
             json_append_string(&text, v[i].s);
         state = text.len > 2 * STRING_BYTES_MAX ? EXPR_TOO_LONG : v[i].state & EXPR_FAULTS;
@@ -237,15 +248,6 @@ static struct expr *bind_constructor(struct expr_program *p, const struct expr_f
     return e;
 }
 
-static bool has_types(const struct expr *e, const struct type_node *tree)
-{
-    for (uint32_t i = 0; e->tree->size == tree->size && i < tree->size; i++)
-        if (!type_equal(e->tree[i].type, tree[i].type) ||
-            (i > 0 && strcmp(e->tree[i].name, tree[i].name) != 0))
-            return false;
-    return e->tree->size == tree->size;
-}
-
 const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **args,
                                           uint32_t count)
 {
@@ -263,7 +265,7 @@ const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **
     for (uint32_t i = 0; ok && i < count && p->err == 0; i++) {
         struct expr *pair[2] = {args[i]};
 
-        if (!args[i]->is_untyped && !has_types(args[i], node_at(&tree, 0)))
+        if (!args[i]->is_untyped && !type_tree_equal(args[i]->tree, node_at(&tree, 0)))
             args[i] = call_with_tree(p, &CONVERT, &tree, pair, 1);
         if (args[i] != NULL && args[i]->tree != NULL)
             result = args[i]->tree;
@@ -274,34 +276,97 @@ const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **
 
 /* ---- Reading values ---- */
 
-static const struct json_value *find(const struct json_value *container, struct expr_value key)
+/* The value of a scalar item, as an expression has it. */
+static struct expr_value value_of(const struct packed_item *item)
 {
-    const struct json_value *value;
-    struct json_iter iter;
-    struct slice name;
+    struct expr_value value = {.i = 0};
 
-    if (json_value_kind(container) == JSON_ARRAY) {
-        const __int128 count = (__int128)json_value_count(container);
-        const __int128 index = key.i < 0 ? count + key.i : key.i - 1;
-
-        return index >= 0 && index < count ? json_value_at(container, (size_t)index) : NULL;
+    if (item->tag == PACKED_STRING) {
+        value.s = item->bytes;
+        return value;
     }
-    json_iter_init(&iter, container);
-    while (json_iter_member(&iter, &name, &value))
-        if (slice_equal(name, key.s))
-            return value;
-    return NULL;
+    const union type_value fixed = packed_fixed(item);
+    const size_t unused_bits = 8 * (sizeof fixed - item->bytes.len);
+
+    if (item->tag == TYPE_FLOAT || item->tag == TYPE_DOUBLE)
+        value.f = item->tag == TYPE_FLOAT ? (double)fixed.f32 : fixed.f64;
+    else if (item->tag == TYPE_DATE)
+        value.i = type_pack_datetime((uint32_t)fixed.i32, 0);
+    else
+        value.i = (__int128)((unsigned __int128)fixed.i128 << unused_bits) >> unused_bits;
+    return value;
 }
 
-static bool has_element(const struct json_value *array, struct slice text)
+/* Whether an element or a key is `wanted`, a value of `type`. As in their text, 0 and -0 differ, and NaN
+ * equals itself. */
+static bool is_equal(const struct packed_item *item, struct column_type type,
+                     const struct expr_value *wanted)
 {
-    const struct json_value *value;
-    struct json_iter iter;
+    if (item->tag != packed_tag_of(type))
+        return false;
+    const struct expr_value value = value_of(item);
 
-    json_iter_init(&iter, array);
-    while (json_iter_element(&iter, &value))
-        if (json_value_kind(value) != JSON_NULL && slice_equal(json_value_text(value), text))
+    if (item->tag == PACKED_STRING)
+        return slice_equal(value.s, wanted->s);
+    if (expr_class_of(type) != CLASS_REAL)
+        return value.i == wanted->i;
+    return isnan(value.f) ? isnan(wanted->f)
+                          : value.f == wanted->f && !signbit(value.f) == !signbit(wanted->f);
+}
+
+/* The state of a search among the members of a container. */
+struct search {
+    struct slice rest;
+    struct packed_item container;
+    struct packed_item member; /* the last that was read */
+    struct slice whole;        /* its bytes, if it is a container */
+    bool is_malformed;
+};
+
+static bool next_member(struct search *s)
+{
+    const uint8_t *begin = s->rest.data;
+
+    s->is_malformed |= !packed_read_member(&s->rest, &s->container, &s->member) ||
+                       !packed_skip_members(&s->rest, &s->member);
+    s->whole = slice_of(begin, (size_t)(s->rest.data - begin));
+    return !s->is_malformed;
+}
+
+/* Positions count from 1, or from the end if they are negative. */
+static bool find_position(struct search *s, __int128 position)
+{
+    const __int128 count = s->container.count;
+    __int128 before = position < 0 ? count + position : position - 1;
+    struct slice skipped;
+
+    if (before < 0 || before >= count)
+        return false;
+    if (s->container.dense_tag != 0) {
+        packed_take(&s->container.bytes, (size_t)before * PACKED_WIDTHS[s->container.dense_tag],
+                    &skipped);
+        before = 0;
+    }
+    while (next_member(s))
+        if (before-- == 0)
             return true;
+    return false;
+}
+
+/* Finds an element of an ARRAY by its value, or the value of a MAP's key or of a STRUCT's field. */
+static bool find_member(struct search *s, struct column_type type, const struct expr_value *wanted)
+{
+    for (uint32_t i = 0; i < s->container.count && !s->is_malformed; i++) {
+        struct packed_item label = {.tag = PACKED_STRING};
+
+        if (s->container.tag == PACKED_MAP)
+            s->is_malformed = !packed_read(&s->rest, &label);
+        else if (s->container.tag == PACKED_STRUCT)
+            s->is_malformed = !packed_read_name(&s->rest, &label.bytes);
+        if (next_member(s) &&
+            is_equal(s->container.tag == PACKED_ARRAY ? &s->member : &label, type, wanted))
+            return true;
+    }
     return false;
 }
 
@@ -309,37 +374,36 @@ enum { GET_ELEMENT, GET_SIZE, HAS_KEY, HAS_ELEMENT };
 
 static uint8_t read_value(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    struct json_doc *doc;
-    const int err = json_doc_parse(v[0].s.data, v[0].s.len, NULL, &doc, NULL);
-    uint8_t state = EXPR_VALUE;
+    const int64_t what = e->function->variant;
+    struct search s = {.rest = v[0].s};
 
-    if (err != 0)
-        return err == TG_NOMEM ? expr_no_memory(e->program) : EXPR_MALFORMED;
-    const struct json_value *root = json_doc_root(doc);
-    if (json_value_kind(root) != (e->args[0]->type.kind == TYPE_ARRAY ? JSON_ARRAY : JSON_OBJECT)) {
-        state = EXPR_MALFORMED;
-    } else if (e->function->variant == GET_SIZE) {
-        out->i = (__int128)json_value_count(root);
-    } else if (e->function->variant == HAS_ELEMENT) {
-        out->i = has_element(root, v[1].s);
-    } else if (e->function->variant == HAS_KEY) {
-        out->i = find(root, v[1]) != NULL;
-    } else {
-        const struct json_value *value = find(root, v[1]);
-
-        if (value == NULL || json_value_kind(value) == JSON_NULL)
-            state = EXPR_NULL;
-        else if (json_value_kind(value) >= JSON_ARRAY)
-            json_value_print(value, &e->program->text);
-        else
-            buf_append(&e->program->text, json_value_text(value).data, json_value_text(value).len);
-        state = state == EXPR_VALUE ? expr_return_text(e, out) : state;
+    if (!packed_read(&s.rest, &s.container) || s.container.tag != e->args[0]->type.kind)
+        return EXPR_MALFORMED;
+    if (what == GET_SIZE) {
+        out->i = s.container.count;
+        return EXPR_VALUE;
     }
-    json_doc_close(doc);
-    return state;
+    const bool is_found = what == GET_ELEMENT && s.container.tag == PACKED_ARRAY
+                              ? find_position(&s, v[1].i)
+                              : find_member(&s, e->args[1]->type, &v[1]);
+    if (s.is_malformed)
+        return EXPR_MALFORMED;
+    if (what != GET_ELEMENT) {
+        out->i = is_found;
+        return EXPR_VALUE;
+    }
+    if (!is_found || s.member.tag == PACKED_NULL)
+        return EXPR_NULL;
+    if (s.member.tag != packed_tag_of(e->type))
+        return EXPR_MALFORMED;
+    if (packed_is_container(s.member.tag))
+        out->s = s.whole;
+    else
+        *out = value_of(&s.member);
+    return EXPR_VALUE;
 }
 
-/* The text that an element or key of this type has if it equals `value`. */
+/* Gives a value that is searched for the type of the elements or keys. */
 static struct expr *as_element(struct expr_program *p, struct expr *value,
                                const struct type_node *node)
 {
@@ -347,7 +411,9 @@ static struct expr *as_element(struct expr_program *p, struct expr *value,
         return expr_fail(p, TG_UNSUPPORTED, "searching for a nested element is not supported");
     if (node->type.kind != UNKNOWN_KIND)
         value = expr_assign(p, value, node->type, true);
-    return expr_cast(p, value, EXPR_TYPE(STRING));
+    return node->type.kind == UNKNOWN_KIND || type_is_bytes(node->type)
+               ? expr_cast(p, value, EXPR_TYPE(STRING))
+               : value;
 }
 
 /* By name, or by position from 1. */
@@ -390,11 +456,11 @@ static struct expr *bind_element(struct expr_program *p, const struct expr_funct
         args[1] =
             expr_literal(p, EXPR_TYPE(STRING), &(struct expr_value){.s = slice_str(element->name)});
     }
-    const bool is_text = element->type.kind != UNKNOWN_KIND && type_is_bytes(element->type);
-    struct expr *e = expr_call(p, f, is_text ? element->type : EXPR_TYPE(STRING), args, 2);
+    struct expr *e = expr_call(
+        p, f, element->type.kind != UNKNOWN_KIND ? element->type : EXPR_TYPE(STRING), args, 2);
     if (e != NULL && type_is_nested(element->type))
         e->tree = element;
-    return element->type.kind != UNKNOWN_KIND ? expr_cast(p, e, element->type) : e;
+    return e;
 }
 
 static struct expr *bind_reader(struct expr_program *p, const struct expr_function *f,
@@ -419,7 +485,9 @@ static struct expr *bind_reader(struct expr_program *p, const struct expr_functi
     return expr_call(p, f, EXPR_TYPE(BOOLEAN), args, count);
 }
 
-#define READER(what) .row = read_value, .bind = bind_reader, .variant = what, .null_is_result = true
+#define READER(what)                                                                 \
+    .row = read_value, .bind = bind_reader, .variant = what, .null_is_result = true, \
+    .takes_packed = true
 
 const struct expr_function EXPR_NESTED[] = {
     {"array", "|a*:1", .bind = bind_constructor, .variant = TYPE_ARRAY},

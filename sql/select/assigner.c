@@ -10,6 +10,7 @@
 #include "common/catalog/column_time.h"
 #include "common/catalog/declared_type.h"
 #include "common/proto/feature.h"
+#include "common/types/packed_text.h"
 #include "common/types/type_binary.h"
 #include "common/types/type_widen.h"
 #include "sql/select/session_values.h"
@@ -455,13 +456,30 @@ static void normalize_values(struct assigner *a, uint32_t at, struct vector *val
     declared_type_close(&type);
 }
 
+/* The new value of a nested column may be text, or have other element types. If there is no memory to tell, it
+ * counts as changed. */
+static bool has_same_text(struct slice a, struct slice b)
+{
+    struct buf x = BUF_INIT, y = BUF_INIT;
+
+    packed_print(a, &x);
+    packed_print(b, &y);
+    const bool is_equal = x.err == 0 && y.err == 0 && slice_equal(buf_slice(&x), buf_slice(&y));
+    buf_close(&x);
+    buf_close(&y);
+    return is_equal;
+}
+
 /* By bytes, because 0 and -0 compare as equal. */
 static bool is_same(const struct vector *a, uint32_t a_row, const struct vector *b, uint32_t b_row)
 {
     if (vector_is_null(a, a_row) || vector_is_null(b, b_row))
         return vector_is_null(a, a_row) && vector_is_null(b, b_row);
-    return a->width > 0 ? memcmp(vector_fixed(a, a_row), vector_fixed(b, b_row), a->width) == 0
-                        : slice_equal(vector_bytes(a, a_row), vector_bytes(b, b_row));
+    if (a->width > 0)
+        return memcmp(vector_fixed(a, a_row), vector_fixed(b, b_row), a->width) == 0;
+    const struct slice x = vector_bytes(a, a_row), y = vector_bytes(b, b_row);
+
+    return slice_equal(x, y) || (type_is_nested(b->type) && has_same_text(x, y));
 }
 
 /* The load checks the declared type, except for a length, which the other columns may exceed. */

@@ -11,6 +11,8 @@
 #include "common/catalog/column_time.h"
 #include "common/catalog/declared_type.h"
 #include "common/proto/default_exactness.h"
+#include "common/types/packed.h"
+#include "common/types/packed_text.h"
 #include "common/types/type_binary.h"
 #include "sql/expr/json_key.h"
 
@@ -185,8 +187,15 @@ void sql_check_timestamps(struct sql_context *ctx, const struct schema_column *c
 
 bool sql_json_key(struct sql_context *ctx, struct slice document, struct buf *key)
 {
+    struct buf text = BUF_INIT;
+
     buf_clear(key);
-    const int err = json_key_append(document, key);
+    if (packed_is_value(document)) {
+        packed_print(document, &text);
+        document = buf_slice(&text);
+    }
+    const int err = text.err != 0 ? text.err : json_key_append(document, key);
+    buf_close(&text);
     if (err == TG_TOO_LARGE)
         sql_fail(ctx, err,
                  "could not compare a JSON value: it has more than %d levels, or an exponent of "

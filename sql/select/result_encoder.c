@@ -10,6 +10,7 @@
 #include "common/base/json.h"
 #include "common/base/knob.h"
 #include "common/catalog/declared_type.h"
+#include "common/types/packed_text.h"
 #include "common/types/type_binary.h"
 
 enum { MYSQL_NULL = 0xFB, MYSQL_LENGTH_2 = 0xFC, MYSQL_LENGTH_3 = 0xFD };
@@ -66,6 +67,21 @@ static void put_mysql(const struct vector *column, uint32_t row, struct buf *out
     buf_append(out, text.data, text.len);
 }
 
+/* Both encodings have a nested value as a string. */
+static void put_nested(const struct vector *column, uint32_t row, bool json, struct buf *out)
+{
+    struct vector text;
+
+    vector_init(&text, column->type);
+    if (out->err == 0)
+        out->err = packed_print_rows(column, row, 1, &text);
+    if (out->err == 0 && json)
+        put_json(&text, 0, false, out);
+    else if (out->err == 0)
+        put_mysql(&text, 0, out);
+    vector_close(&text);
+}
+
 static bool put_row(struct result_encoder *e, const struct vector *columns, uint32_t row)
 {
     const bool json = e->ctx->session->encoding == SQL_ROWS_JSON;
@@ -77,7 +93,9 @@ static bool put_row(struct result_encoder *e, const struct vector *columns, uint
     else
         buf_append_u32le(out, 0);
     for (uint32_t i = 0; i < e->column_count; i++) {
-        if (json)
+        if (type_is_nested(columns[i].type))
+            put_nested(&columns[i], row, json, out);
+        else if (json)
             put_json(&columns[i], row, e->columns[i].kind == TYPE_DECIMAL, out);
         else
             put_mysql(&columns[i], row, out);

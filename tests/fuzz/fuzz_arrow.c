@@ -5,6 +5,7 @@
 #include "common/base/utf8.h"
 #include "common/types/type_tree.h"
 #include "formats/arrow/arrow_column.h"
+#include "formats/arrow/arrow_nested.h"
 #include "formats/arrow/arrow_reader.h"
 #include "formats/convert/arrow_rows.h"
 
@@ -68,23 +69,28 @@ static void check_nested_copy(const struct arrow_field *field, uint32_t rows,
 {
     struct type_node tree[FIELDS_MAX];
     const struct type_rules rules = {.strict = true, .notes_rounding = true, .tree = tree};
-    struct buf copied = BUF_INIT, text = BUF_INIT, parsed = BUF_INIT;
+    struct buf text = BUF_INIT, parsed = BUF_INIT;
+    struct packed_column columns;
+    struct vector copied;
     struct tg_errmsg msg;
-    size_t bytes = 0;
+    size_t bytes_left = 100000;
 
     make_tree(field, scalar, tree);
     if (type_tree_validate(tree, tree->size, &msg) != 0 || !arrow_field_has_shape(field, tree))
         return;
-    for (uint32_t row = 0; row < rows && bytes < 100000; row++, bytes += copied.len) {
-        if (!arrow_field_copy_nested(field, row, tree, NULL, &copied))
-            continue;
+    vector_init(&copied, tree->type);
+    TG_CHECK(packed_column_open(&columns, tree) == 0);
+    const bool is_copied =
+        arrow_nested_copy(field, 0, rows, NULL, &bytes_left, &columns, &copied) == ARROW_COPIED;
+    for (uint32_t row = 0; is_copied && row < rows; row++) {
         buf_clear(&text);
-        TG_CHECK(arrow_field_print(field, row, true, &text) == (copied.len == 0));
-        TG_CHECK(copied.len == 0 ||
+        TG_CHECK(arrow_field_print(field, row, true, &text) == vector_is_null(&copied, row));
+        TG_CHECK(vector_is_null(&copied, row) ||
                  (type_parse_nested(buf_slice(&text), &rules, &parsed) == TYPE_PARSED &&
-                  slice_equal(buf_slice(&parsed), buf_slice(&copied))));
+                  slice_equal(buf_slice(&parsed), vector_bytes(&copied, row))));
     }
-    buf_close(&copied);
+    packed_column_close(&columns);
+    vector_close(&copied);
     buf_close(&text);
     buf_close(&parsed);
 }

@@ -202,3 +202,30 @@ def test_number_of_fields_is_bounded(shared):
     t = Table(shared, f"(k INT, s STRUCT<f0:INT>, u STRUCT<{fields}>) UNIQUE KEY(k)", "many")
     assert "more than 4096" in str(t.alter(f"MODIFY COLUMN s STRUCT<{fields}>", fails=True))
     assert "more than once" in str(t.alter("MODIFY COLUMN s STRUCT<f0:INT,F0:INT>", fails=True))
+
+
+def test_values_from_below_level_6_equal_new_ones(cluster):
+    """Those are stored as text, and new ones packed. A run then has both."""
+    c = cluster(1, 2, ["hold_feature_level=true"])
+    c.sql("CREATE DATABASE d")
+    t = Table(c, f"(k INT, n INT, s {NEW}) UNIQUE KEY(k) {BUCKETS}")
+    values = {k: f"0\t{text}" for k, text in enumerate([NEW_TEXT, FULL_TEXT] * 4)}
+    expected = {k: text.split("\t")[1] for k, text in values.items()}
+    load(t, values)
+    updated = c.sql(f"UPDATE {t.name} SET s = '{FULL_TEXT}' WHERE k < 2", "d")
+    assert updated["affected_rows"] == 1  # the other row has that value
+    expected[0] = FULL_TEXT
+    as_arrow = typed(t, "arrow")
+    c.coordinators[0].stop()
+    c.coordinators[0].set_option("hold_feature_level", "false")
+    c.start_stopped()
+    c.wait_ready()
+    tide.wait_until("the level rises", lambda: c.leader().metric("tidegate_feature_level") >= 6)
+
+    load(t, {k: values[k] for k in range(1, 5)})
+    for _ in range(2):
+        assert differences(t, updated["version"]) == []
+        assert texts(t) == expected
+        assert typed(t, "arrow") == as_arrow
+        assert len(texts(t, "WHERE s['m']['y']['q2'] = [5]")) == 5
+        t.run_job()

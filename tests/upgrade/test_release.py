@@ -711,6 +711,40 @@ def test_statements_and_operations_between_versions(release, cluster):
         assert sorted(c.members()) == [1, 2, 3]
 
 
+def test_nested_values_between_versions(release, cluster):
+    """Each version loads for the other's replicas, reads from them, and hashes their rows alike."""
+    c = cluster(1, 2, ["compare_interval_s=1"], programs=release)
+    c.sql("CREATE DATABASE d")
+    columns = "k INT, s STRUCT<f:ARRAY<FLOAT>,m:MAP<DATE,STRING>>"
+    c.create_table("spread", columns, key="UNIQUE", buckets=4, replicas=1)
+    c.create_table("copied", columns, key="UNIQUE", replicas=2)
+    value = {"f": [0.1, None, "nan"], "m": {"2026-01-02": "é\n"}}
+    expected = []
+
+    for _ in upgrade_in_turn(c):
+        for node in c.participants:
+            rows = [{"k": len(expected) + n, "s": value} for n in range(8)]
+            expected += rows
+            for table in "spread", "copied":
+                c.load_ok(
+                    table,
+                    json.dumps(rows),
+                    {"format": "json", "strip_outer_array": "true"},
+                    node=node.http,
+                )
+        for node, table in itertools.product(c.participants, ["spread", "copied"]):
+            where = quote("s['m']['2026-01-02'] IS NOT NULL")
+            lines = node.get(f"/api/d/{table}/_scan?order=key&where={where}").text().splitlines()
+            assert [json.loads(line) for line in lines] == expected
+        c.wait_published()
+        enough = c.leader().metric("tidegate_comparisons_total") + 2
+        tide.wait_until(
+            "the replicas are compared",
+            lambda enough=enough: c.leader().metric("tidegate_comparisons_total") >= enough,
+        )
+        assert c.leader().metric("tidegate_comparison_mismatches_total") == 0
+
+
 def test_sql_means_the_same_on_both_versions(release, cluster):
     """A statement gives the same rows wherever it runs."""
     c = cluster(3, 2, programs=release)

@@ -73,17 +73,18 @@ static bool read_blocks(struct compare_daemon *d, struct comparison *c, const st
 {
     const struct schema *schema = table_schema_at(tablet->table, c->version);
     uint32_t columns[COLUMNS_MAX] = {0};
-    struct msg_read_tablet message = {.activity = activity_current(),
-                                      .tablet = tablet->id,
-                                      .version = c->version,
-                                      .clustered = c->clustered,
-                                      .loss_generation = tablet->loss_generation,
-                                      .required_version =
-                                          tablet_required_version(tablet, c->version),
-                                      .schema = *schema,
-                                      .column_count = schema->column_count,
-                                      .columns = columns,
-                                      .digest = true};
+    struct msg_read_tablet message = {
+        .activity = activity_current(),
+        .tablet = tablet->id,
+        .version = c->version,
+        .clustered = c->clustered,
+        .loss_generation = tablet->loss_generation,
+        .required_version = tablet_required_version(tablet, c->version),
+        .schema = *schema,
+        .column_count = schema->column_count,
+        .columns = columns,
+        .digest = true,
+        .takes_packed = state_has(daemon_state(&d->base), FEATURE_SAFE_DEFAULTS)};
 
     for (uint32_t i = 0; i < schema->column_count; i++)
         columns[i] = schema_stored_id(schema, i);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decodes the columns of a block. A valid checksum does not prove that a block is well formed, so
+/* Decodes the flat columns of a block. A valid checksum does not prove that a block is well formed, so
  * every count, width, length and code is checked before use. */
 #include "participant/storage/block/block_decode.h"
 
@@ -10,9 +10,10 @@
 
 #include "common/base/buf.h"
 #include "common/base/check.h"
+#include "common/base/endian.h"
 #include "common/base/memory_account.h"
-#include "common/types/type_widen.h"
 #include "participant/storage/block/block_format.h"
+#include "participant/storage/block/block_scale.h"
 #include "participant/storage/block/rowset_block.h"
 
 struct block_decoder *block_decoder_open(void)
@@ -49,6 +50,45 @@ static int reserve_rows(struct block_decoder *decoder, uint32_t rows)
     decoder->run_lengths = (uint32_t *)(void *)(memory + n);
     decoder->small = decoder->run_lengths + n;
     return 0;
+}
+
+uint32_t block_null_bytes(const struct block *block, const struct block_column *column)
+{
+    if ((column->flags & BLOCK_NULL_RUNS) == 0)
+        return (column->flags & BLOCK_HAS_NULLS) != 0 ? (block->rows + 7) / 8 : 0;
+    uint32_t runs =
+        column->len >= NULL_RUNS_HEADER_BYTES ? load_u16le(block->data + column->offset) : 0;
+    return NULL_RUNS_HEADER_BYTES + runs * NULL_RUN_BYTES;
+}
+
+bool block_flat_is_valid(const struct block *block, const struct block_column *column)
+{
+    if (column->encoding < BLOCK_PLAIN || column->encoding > BLOCK_GROUPS)
+        return false;
+    unsigned flags = column->flags;
+    if ((flags & (BLOCK_NULL_RUNS | BLOCK_SPARSE)) != 0 && (flags & BLOCK_HAS_NULLS) == 0)
+        return false;
+    bool is_packed = column->encoding >= BLOCK_FOR && column->encoding != BLOCK_DICTIONARY;
+    if ((flags & BLOCK_TIME_UNIT) != 0 && (column->type.kind != TYPE_DATETIME || !is_packed))
+        return false;
+    bool is_bytes = type_is_bytes(column->type);
+    if ((flags & BLOCK_ALL_NULL) != 0) {
+        if (flags != BLOCK_ALL_NULL || column->encoding != BLOCK_CONSTANT || column->len != 0)
+            return false;
+    } else {
+        uint64_t min_len = is_bytes ? 0 : 2 * (uint64_t)type_width(column->type);
+        if (column->len < block_null_bytes(block, column) + min_len)
+            return false;
+    }
+    if ((flags & BLOCK_LZ4) != 0 && (!is_bytes || column->encoding != BLOCK_PLAIN))
+        return false;
+    if ((flags & BLOCK_ZSTD) != 0 &&
+        (is_packed || column->encoding == BLOCK_CONSTANT || (flags & BLOCK_LZ4) != 0))
+        return false;
+    if ((flags & BLOCK_SCALED) != 0 &&
+        (!block_scale_applies(column->type) || column->encoding == BLOCK_PLAIN))
+        return false;
+    return is_bytes ? !is_packed : column->encoding != BLOCK_DICTIONARY;
 }
 
 /* Expands a bitmap to one byte per row. Returns false if a padding bit is set. */
@@ -235,67 +275,34 @@ static int decode_sparse(struct block_decoder *decoder, const struct block *bloc
     return 0;
 }
 
-static int decode_window(struct block_decoder *decoder, const struct block *block, uint32_t index,
-                         struct block_window window, struct vector *out, struct tg_errmsg *msg)
+int block_decode_flat(struct block_decoder *decoder, const struct block *block,
+                      const struct block_column *column, struct block_window window,
+                      struct vector *out)
 {
-    struct block_column column;
-    block_column_at(block, index, &column);
-    if (!type_same_layout(column.type, out->type))
-        return tg_fail(msg, TG_INVALID, "block: column %u is of type kind %u, not %u", column.id,
-                       column.type.kind, out->type.kind);
     int err = reserve_rows(decoder, window.rows);
     if (err == 0)
         err = vector_reserve(out, window.count, 0);
     if (err != 0)
-        return tg_fail(msg, err, "block: could not allocate %u rows for column %u", window.count,
-                       column.id);
+        return err;
 
     struct cursor cursor;
-    cursor_init(&cursor, block->data + column.offset, column.len);
+    cursor_init(&cursor, block->data + column->offset, column->len);
     size_t bytes_before = out->bytes_len;
     const uint8_t *nulls;
-    err = decode_nulls(&column, window, &cursor, out, &nulls);
+    err = decode_nulls(column, window, &cursor, out, &nulls);
     if (err == 0 && cursor.err == 0) {
-        if ((column.flags & BLOCK_ALL_NULL) != 0)
+        if ((column->flags & BLOCK_ALL_NULL) != 0)
             append_all_null(out, window.count);
-        else if ((column.flags & BLOCK_SPARSE) != 0)
-            err = decode_sparse(decoder, block, &column, window, nulls, &cursor, out);
+        else if ((column->flags & BLOCK_SPARSE) != 0)
+            err = decode_sparse(decoder, block, column, window, nulls, &cursor, out);
         else
-            err = decode_values(decoder, &column, window, nulls, &cursor, out);
+            err = decode_values(decoder, column, window, nulls, &cursor, out);
     }
     if (err == 0)
         err = cursor_finish(&cursor);
-    if (err != 0) {
+    if (err != 0)
         out->bytes_len = bytes_before;
-        return tg_fail(msg, err, "block: column %u (encoding %u) cannot be decoded", column.id,
-                       column.encoding);
-    }
-    out->rows += window.count;
-    return 0;
-}
-
-int block_decode_rows(struct block_decoder *decoder, const struct block *block, uint32_t index,
-                      uint32_t begin, uint32_t end, struct vector *out, struct tg_errmsg *msg)
-{
-    struct block_window window = {.rows = block->rows, .begin = begin, .count = end - begin};
-
-    TG_CHECK(begin < end && end <= block->rows && begin % BLOCK_WINDOW_ROWS == 0 &&
-             (end == block->rows || end % BLOCK_WINDOW_ROWS == 0));
-    return decode_window(decoder, block, index, window, out, msg);
-}
-
-int block_decode_selected(struct block_decoder *decoder, const struct block *block, uint32_t index,
-                          const uint32_t *rows, uint32_t count, struct vector *out,
-                          struct tg_errmsg *msg)
-{
-    struct block_window window = {.rows = block->rows, .count = count, .selected = rows};
-
-    TG_CHECK(count > 0 && count <= block->rows && rows[count - 1] < block->rows);
-    return decode_window(decoder, block, index, window, out, msg);
-}
-
-int block_decode_column(struct block_decoder *decoder, const struct block *block, uint32_t index,
-                        struct vector *out, struct tg_errmsg *msg)
-{
-    return block_decode_rows(decoder, block, index, 0, block->rows, out, msg);
+    else
+        out->rows += window.count;
+    return err;
 }

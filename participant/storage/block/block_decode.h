@@ -38,6 +38,17 @@ static inline uint32_t window_row(struct block_window window, uint32_t i)
 
 enum { COPY_BYTES = 16 /* fixed copy size for short values */ };
 
+/* In these three functions the column lies within `block`, of which only the data and the rows are used. */
+/* Whether the encoding and the flags suit a column that is not BLOCK_NESTED. */
+bool block_flat_is_valid(const struct block *block, const struct block_column *column);
+/* The size of the null bitmap or runs. */
+uint32_t block_null_bytes(const struct block *block, const struct block_column *column);
+/* Appends the window of a valid flat column. Returns 0, TG_CORRUPT, TG_NOMEM or TG_LIMIT. On failure `out` keeps
+ * its rows. */
+int block_decode_flat(struct block_decoder *decoder, const struct block *block,
+                      const struct block_column *column, struct block_window window,
+                      struct vector *out);
+
 /* Consumes a width byte (1..bits_max) and `count` packed values. Returns them, or NULL on error. */
 const uint8_t *block_decode_packed(struct cursor *cursor, uint32_t count, unsigned bits_max,
                                    unsigned *bits);

@@ -59,6 +59,10 @@ struct block_encoded {
     uint8_t flags;
 };
 
+/* Appends the nulls and the values of 1 to BLOCK_ROWS_MAX rows. Returns 0, TG_NOMEM or TG_LIMIT. */
+int block_encode_flat(struct block_encoder *encoder, const struct vector *vector, uint32_t begin,
+                      uint32_t count, struct buf *out, struct block_encoded *encoded);
+
 /* Appends min, max and the data of a fixed-width column that is not all NULL. The caller has
  * written the null bitmap. Returns 0 or TG_NOMEM. */
 int block_encode_fixed(struct block_encoder *encoder, const struct vector *vector, uint32_t begin,

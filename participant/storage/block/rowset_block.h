@@ -25,7 +25,8 @@ enum block_encoding {
     BLOCK_RLE = 4,        /* runs: value - min and length, both bit-packed */
     BLOCK_DELTA = 5,      /* delta - minimum delta, bit-packed */
     BLOCK_DICTIONARY = 6, /* bytes columns: distinct values, then packed or RLE codes */
-    BLOCK_GROUPS = 7      /* frame of reference for each group of 256 rows */
+    BLOCK_GROUPS = 7,     /* frame of reference for each group of 256 rows */
+    BLOCK_NESTED = 8      /* packed values, as a column for each node of their type */
 };
 enum block_flag {
     BLOCK_HAS_NULLS = 1,  /* a null bitmap precedes the values */

@@ -164,6 +164,8 @@ uint64_t index_fingerprint(const struct index_def *index, const struct schema *s
             hash = mix(mix_type(hash, node->type), &node->size, sizeof node->size);
             hash = mix(hash, node->name, strlen(node->name));
         }
+        if (type_is_nested(column->type)) /* earlier releases have summarized its text */
+            hash = mix(hash, "packed", strlen("packed"));
         if (declared_type_is_time(column)) /* it compares differently than its text */
             hash = mix(hash, "time", strlen("time"));
         if (declared_type_is_uuid(column))

@@ -66,8 +66,8 @@ static int summarize(struct summarizer *s, uint32_t block, struct buf *out, stru
         const struct schema_column *column =
             &s->schema->columns[schema_find_id(s->schema, s->program.ids[i])];
 
-        if (column->is_reshaped)
-            err = vector_reshape(&s->run.vectors[i], 0, column->tree);
+        if (column->tree != NULL)
+            err = vector_reshape(&s->run.vectors[i], 0, column->tree, column->is_reshaped);
     }
     if (err != 0)
         return err;

@@ -819,7 +819,7 @@ static int return_sums(struct merge_sum *sum, struct vector *out, struct tg_errm
 static int reshape(const struct schema_column *column, struct vector *out, uint32_t rows,
                    struct tg_errmsg *msg)
 {
-    const int err = vector_reshape(out, out->rows - rows, column->tree);
+    const int err = vector_reshape(out, out->rows - rows, column->tree, column->is_reshaped);
 
     if (err == TG_TOO_LARGE || err == TG_LIMIT)
         return tg_fail(msg, TG_INVALID,

@@ -225,7 +225,7 @@ static int key_of(const struct tablet_state *state, const struct merge_options *
                  slice_of(options->columns, options->column_count * sizeof *options->columns));
     column_set_encode(options->schema, &text);
     for (uint32_t i = 0; i < options->schema->column_count; i++)
-        if (options->schema->columns[i].is_reshaped)
+        if (options->schema->columns[i].tree != NULL)
             type_tree_print(options->schema->columns[i].tree, &text);
     int err = text.err;
     *key = digest_of(text.data, text.len);

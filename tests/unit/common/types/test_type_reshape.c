@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "common/types/packed_text.h"
 #include "common/types/type_reshape.h"
 #include "sql/expr/sql_type.h"
 
@@ -50,23 +51,29 @@ static void test_reshaped_value_equals_a_loaded_one(void **state)
          "STRUCT<a:BOOLEAN,l:LARGEINT,c:STRING,i:IPV6,m:MAP<INT,BIGINT>,e:ARRAY<INT>>",
          "{true, -9223372036854775808, '12', '::1', {}, []}"},
         /* After a restore. */
-        {"STRUCT<a:INT,x:INT,y:INT>", "STRUCT<a:INT,y:INT>", "{\"a\":1,\"x\":2,\"y\":3}"}};
+        {"STRUCT<a:INT,x:INT,y:INT>", "STRUCT<a:INT,y:INT>", "{\"a\":1,\"x\":2,\"y\":3}"},
+        {"ARRAY<STRUCT<a:INT,x:ARRAY<INT>,y:INT,z:INT>>", "ARRAY<STRUCT<a:INT,y:INT,x:ARRAY<INT>>>",
+         "[{a:1,x:[2],y:3,z:4},{y:5}]"}};
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct type_node *from = tree_of(cases[i][0]), *to = tree_of(cases[i][1]);
-        struct vector values;
+        struct vector values, text;
 
         vector_init(&values, to->type);
+        vector_init(&text, to->type);
         append_loaded(&values, to, cases[i][2]);
         assert_int_equal(vector_append_null(&values), 0);
         append_loaded(&values, from, cases[i][2]);
         append_loaded(&values, to, cases[i][2]);
-        assert_int_equal(vector_reshape(&values, 1, to), 0);
-        assert_true(values.rows == 4 && vector_is_null(&values, 1));
+        assert_int_equal(packed_print_rows(&values, 2, 1, &text), 0); /* as stored below level 6 */
+        assert_int_equal(vector_append_row(&values, &text, 0), 0);
+        assert_int_equal(vector_reshape(&values, 1, to, true), 0);
+        assert_true(values.rows == 5 && vector_is_null(&values, 1));
         for (uint32_t row = 2; row < values.rows; row++)
             if (!slice_equal(vector_bytes(&values, row), vector_bytes(&values, 0)))
-                fail_msg("%s: %.*s", cases[i][1], (int)values.bytes_len, (char *)values.bytes);
+                fail_msg("%s: row %u differs", cases[i][1], row);
+        vector_close(&text);
         vector_close(&values);
         free(from);
         free(to);
@@ -89,7 +96,12 @@ static void test_reshaped_size_is_bounded(void **state)
     struct type_node *tree = tree_of(buf_cstr(&type));
     vector_init(&values, tree->type);
     assert_int_equal(vector_append_bytes(&values, text.data, text.len), 0);
-    assert_int_equal(vector_reshape(&values, 0, tree), TG_TOO_LARGE);
+    assert_int_equal(vector_reshape(&values, 0, tree, true), TG_TOO_LARGE);
+    struct type_node *narrow = tree_of("ARRAY<STRUCT<a:INT>>");
+    vector_clear(&values);
+    append_loaded(&values, narrow, buf_cstr(&text));
+    assert_int_equal(vector_reshape(&values, 0, tree, true), TG_TOO_LARGE);
+    free(narrow);
     vector_close(&values);
     free(tree);
     buf_close(&type);

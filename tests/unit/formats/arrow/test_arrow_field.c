@@ -17,6 +17,7 @@
 #include "common/types/time_zone.h"
 #include "common/types/type_tree.h"
 #include "formats/arrow/arrow_field.h"
+#include "formats/arrow/arrow_nested.h"
 #include "tests/sim/sim_seeds.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
@@ -288,25 +289,45 @@ static void close_sample(struct sample *s)
     free(s);
 }
 
-/* A value must be copied if and only if a strict load converts its text without loss, and a lenient one must then
- * give the same bytes too. Returns whether it was copied. */
+/* Copies rows [begin, begin + count), and sets `value` to that of `row`. */
+static bool copy_value(const struct arrow_field *field, uint64_t begin, uint32_t count,
+                       uint64_t row, const struct type_node *tree, const struct time_zone *zone,
+                       struct buf *value)
+{
+    size_t bytes_left = 2 * STRING_BYTES_MAX;
+    struct packed_column columns;
+    struct vector out;
+
+    vector_init(&out, tree->type);
+    assert_int_equal(packed_column_open(&columns, tree), 0);
+    const bool is_copied =
+        arrow_nested_copy(field, begin, count, zone, &bytes_left, &columns, &out) == ARROW_COPIED;
+    if (is_copied)
+        buf_append(value, vector_bytes(&out, (uint32_t)(row - begin)).data,
+                   vector_bytes(&out, (uint32_t)(row - begin)).len);
+    assert_true(packed_column_memory(&columns) <= 4 * STRING_BYTES_MAX);
+    packed_column_close(&columns);
+    vector_close(&out);
+    return is_copied;
+}
+
+/* A value may be copied only if a strict load converts its text without loss, and a lenient one must then
+ * give the same bytes too. It is copied with the rows before it, if they allow that. Returns whether it was. */
 static bool compare(const struct arrow_field *field, uint64_t row, const struct type_node *tree,
                     const struct time_zone *zone, uint64_t seed)
 {
     struct type_rules rules = {.zone = zone, .strict = true, .notes_rounding = true, .tree = tree};
     struct buf copied = BUF_INIT, text = BUF_INIT, parsed = BUF_INIT;
-    const bool is_copied = arrow_field_copy_nested(field, row, tree, zone, &copied);
+    const bool is_copied = copy_value(field, 0, (uint32_t)row + 1, row, tree, zone, &copied) ||
+                           copy_value(field, row, 1, row, tree, zone, &copied);
     const int result = arrow_field_print(field, row, true, &text);
     const bool is_exact =
         result == ARROW_IS_NULL ||
         (result == 0 && type_parse_nested(buf_slice(&text), &rules, &parsed) == TYPE_PARSED);
 
-    if (is_copied != is_exact ||
-        (is_copied && !slice_equal(buf_slice(&copied), buf_slice(&parsed))))
-        fail_msg("SEEDS=%" PRIu64 "-%" PRIu64
-                 ": %.200s is parsed (%d) as %.200s, but copied (%d) as %.200s",
-                 seed, seed, buf_cstr(&text), is_exact, buf_cstr(&parsed), is_copied,
-                 buf_cstr(&copied));
+    if (is_copied && (!is_exact || !slice_equal(buf_slice(&copied), buf_slice(&parsed))))
+        fail_msg("SEEDS=%" PRIu64 "-%" PRIu64 ": %.200s is copied, but not parsed (%d) to the same",
+                 seed, seed, buf_cstr(&text), is_exact);
     if (is_copied && result == 0) {
         rules.strict = false;
         rules.only_fractions = seed % 2;
@@ -369,8 +390,7 @@ static void test_longest_value(void **state)
     fields[1] = (struct arrow_field){.type.kind = ARROW_NULL, .size = 1, .length = INT32_MAX};
     struct buf out = BUF_INIT;
 
-    assert_false(arrow_field_copy_nested(fields, 0, tree, NULL, &out));
-    assert_true(out.capacity <= 2 * STRING_BYTES_MAX);
+    assert_false(copy_value(fields, 0, 1, 0, tree, NULL, &out));
     buf_close(&out);
 }
 

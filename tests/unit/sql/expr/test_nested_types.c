@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "common/types/packed_text.h"
 #include "sql/expr/sql_type.h"
 
 static enum type_parse_result parse(const char *sql, const char *text, struct buf *out)
@@ -22,7 +23,12 @@ static enum type_parse_result parse(const char *sql, const char *text, struct bu
     assert_int_equal(sql_type_parse_tree(&lexer, &type, &tree, &count), 0);
     assert_int_equal(type_tree_validate(tree, count, NULL), 0);
     const struct type_rules rules = {.tree = tree};
-    enum type_parse_result result = type_parse_nested(slice_str(text), &rules, out);
+    struct buf value = BUF_INIT;
+    enum type_parse_result result = type_parse_nested(slice_str(text), &rules, &value);
+    buf_clear(out);
+    if (result != TYPE_BAD && result != TYPE_TOO_LONG)
+        packed_print(buf_slice(&value), out);
+    buf_close(&value);
     sql_lexer_close(&lexer);
     free(tree);
     return result;
@@ -101,11 +107,35 @@ static void test_stored_size_is_limited(void **state)
     buf_close(&out);
 }
 
+/* The limit is that of the text, although these elements take 16 and 17 bytes when they are packed. */
+static void test_longest_text_loads(void **state)
+{
+    static const char *const firsts[] = {"[1234", "[null"};
+    struct buf text = BUF_INIT, out = BUF_INIT;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof firsts / sizeof *firsts; i++) {
+        buf_clear(&text);
+        buf_append_str(&text, firsts[i]);
+        while (text.len < STRING_BYTES_MAX - 1)
+            buf_append_str(&text, ",1");
+        buf_append_str(&text, "]");
+        assert_int_equal(parse("ARRAY<LARGEINT>", buf_cstr(&text), &out), TYPE_PARSED);
+        assert_true(out.len == STRING_BYTES_MAX && slice_equal(buf_slice(&out), buf_slice(&text)));
+        text.len--;
+        buf_append_str(&text, "0]");
+        assert_int_equal(parse("ARRAY<LARGEINT>", buf_cstr(&text), &out), TYPE_TOO_LONG);
+    }
+    buf_close(&text);
+    buf_close(&out);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_values),
         cmocka_unit_test(test_stored_size_is_limited),
+        cmocka_unit_test(test_longest_text_loads),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
