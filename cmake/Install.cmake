@@ -3,7 +3,8 @@
 install(CODE "set(build \"${CMAKE_BINARY_DIR}\")")
 install(SCRIPT packaging/install.cmake)
 install(FILES packaging/sysusers.conf DESTINATION lib/sysusers.d RENAME tidegate.conf)
-install(FILES packaging/haproxy.cfg packaging/nginx.conf DESTINATION share/tidegate)
+install(FILES packaging/haproxy.cfg packaging/nginx.conf packaging/nginx-sysctl.conf
+        DESTINATION share/tidegate)
 install(DIRECTORY monitoring DESTINATION share/tidegate)
 install(DIRECTORY docs DESTINATION share/doc/tidegate)
 install(FILES README.md CHANGELOG.md packaging/debian/copyright DESTINATION share/doc/tidegate)
