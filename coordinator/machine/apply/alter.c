@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/catalog/schema_difference.h"
 #include "common/types/type_widen.h"
 #include "coordinator/machine/apply/exports.h"
 #include "coordinator/machine/apply/handlers.h"
@@ -143,6 +144,12 @@ static int alter_columns(struct state *state, struct table *table,
     }
     struct txn *txn = txn_commit_statement(state, table, "alter", false);
     txn->tables[0].truncate = false;
+    if (state_has(state, FEATURE_SAFE_DEFAULTS)) { /* for the timeline */
+        char difference[SCHEMA_DIFFERENCE_BYTES];
+
+        schema_difference_describe(&table->schema, &draft, difference);
+        txn->reason = tg_must_strdup(difference);
+    }
     for (uint32_t i = 0; i < table->schema.column_count; i++) {
         const int at = schema_find_id(&draft, table->schema.columns[i].id);
         if (at < 0 || strcmp(draft.columns[at].name, table->schema.columns[i].name) != 0)

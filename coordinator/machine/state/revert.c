@@ -137,6 +137,14 @@ static bool only_undoes_alter(const struct state *state, const struct table *tab
 }
 
 /* The last restore from version `first` on that a revert cannot cross, or 0. */
+/* DELETE and UPDATE rewrite the partitions of a DUPLICATE table, which the catalog records as an overwrite. */
+static const char *how_emptied(const struct table *table)
+{
+    return table->schema.key_model == KEY_DUPLICATE
+               ? "(a DELETE, UPDATE, TRUNCATE or overwrite) rewrote"
+               : "truncated or overwrote";
+}
+
 static version_t last_restore(const struct state *state, const struct table *table, version_t first)
 {
     const struct restore *restores = table->retention.restores;
@@ -177,8 +185,7 @@ static int check_table(const struct state *state, const struct table *table, ver
                              msg);
     if (MAX(truncated, restored) >= target)
         return fail_replaced(target, MAX(truncated, restored),
-                             restored > truncated ? "restored" : "truncated or overwrote", NULL,
-                             msg);
+                             restored > truncated ? "restored" : how_emptied(table), NULL, msg);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
 
@@ -266,8 +273,7 @@ static int check_partition(const struct table *table, const struct partition *pa
     if (partition->dropped != 0)
         return fail_replaced(target, partition->dropped,
                              name != NULL ? "dropped or rebucketed" : "rebucketed", name, msg);
-    return emptied >= target ? fail_replaced(target, emptied, "truncated or overwrote", name, msg)
-                             : 0;
+    return emptied >= target ? fail_replaced(target, emptied, how_emptied(table), name, msg) : 0;
 }
 
 static int check_room(const struct table *table, version_t target, struct tg_errmsg *msg)

@@ -243,7 +243,7 @@ static void truncate_partition(const char *name)
 static void test_commit_fails_after_a_replacement(void **state)
 {
     static const char *const reasons[] = {"version 4 truncated or overwrote partition 'p'",
-                                          "version 4 truncated or overwrote the table",
+                                          "TRUNCATE or overwrite) rewrote the table",
                                           "version 4 restored the table",
                                           "version 4 has already reverted it"};
     struct apply_result begun;
