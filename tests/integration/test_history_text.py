@@ -2,6 +2,7 @@
 """What the timeline and a difference say that a version did."""
 
 import json
+from pathlib import Path
 
 import pytest
 
@@ -44,6 +45,21 @@ def test_a_condition_narrows_a_difference(c):
     assert [(it["_op"], it["k"]) for it in changes] == [("delete", k) for k in (1, 2, 3, 4, 999)]
 
 
+def test_the_timeline_names_the_columns_that_changed(c):
+    c.create_table("altered", "k INT, a INT, b INT, c INT", "UNIQUE")
+    many = ", ".join(f"ADD COLUMN column_{i} INT" for i in range(100))
+    for clauses, text in {
+        "DROP COLUMN a": "dropped column a",
+        "RENAME COLUMN b z": "renamed column b to z",
+        "ADD COLUMN e INT, MODIFY COLUMN c BIGINT": "modified column c, added column e",
+        many: "added column column_0, added column column_1, ",
+    }.items():
+        c.sql(f"ALTER TABLE d.altered {clauses}")
+        assert text in tool(c, "timeline", "d.altered", "-n", 1)
+    assert timeline(c, "altered")[4]["reason"].endswith(" more")
+    assert "dropped column a" in tool(c, "show", "d.altered", 1)
+
+
 def test_the_timeline_marks_what_is_undone(c):
     def undone():
         return {v: it["undone"] for v, it in timeline(c, "undone").items() if "undone" in it}
@@ -66,3 +82,25 @@ def test_a_comment_is_shown_as_its_user_wrote_it(c, tmp_path):
     tool(c, "load", "d.commented", tmp_path / "a.csv", "-H", "comment: run [7]")
     assert '"run [7]"' in tool(c, "timeline", "d.commented")
     assert "Comment:     run [7]\n" in tool(c, "show", "d.commented")
+
+
+def test_a_delete_is_not_called_a_truncation(c):
+    c.create_table("events", "k INT, v INT")
+    c.load_ok("events", "1\t1\n2\t2\n")
+    c.sql("DELETE FROM d.events WHERE v = 1")
+    for version in 1, 2:
+        refusal = tool(c, "revert", "d.events", "--version", version, status=1)
+        assert "version 2 (a DELETE, " in refusal
+
+
+def test_a_stopped_export_keeps_its_error(c):
+    c.create_table("exported", "k INT")
+    c.load_ok("exported", "1\n")
+    folder = Path(c.folder, "exports")
+    folder.mkdir(exist_ok=True)
+    (folder / "file").write_text("")
+    output = tool(c, "export", "create", "d.exported", folder / "file/t", status=1)
+    cause = output.partition("its first round failed: ")[2].strip()
+    result = c.sql("SHOW ALL EXPORT", "d")
+    reason = result["data"][0][[column["name"] for column in result["meta"]].index("Reason")]
+    assert cause and reason == f"stopped by user 'root' after this error: {cause}"

@@ -575,7 +575,8 @@ RECORD_DECLARE(precommit_copy, PRECOMMIT_COPY_FIELDS);
 #define COMMAND_JOB_CONTROL_FIELDS(F)                 \
     F(INLINE(request_key), key)                       \
     F(RANGE(enum job_state, 0, JOB_CANCELLED), state) \
-    F(LIST(UINT(uint64_t), count, JOBS_MAX), jobs)
+    F(LIST(UINT(uint64_t), count, JOBS_MAX), jobs)    \
+    F(SINCE(6, CHARS(TG_ERRMSG_MAX)), error) /* of an export that is stopped, for its reason */
 
 /* The leader's job commands. Each is refused unless the job is running in the batch's generation.
  *

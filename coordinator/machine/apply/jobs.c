@@ -406,7 +406,7 @@ int apply_load_job_control(struct state *state, const struct command_job_control
 {
     static const char *const verbs[] = {
         [JOB_PAUSED] = "paused", [JOB_STOPPED] = "stopped", [JOB_CANCELLED] = "cancelled"};
-    char reason[NAME_BYTES + 32] = "";
+    char reason[TG_ERRMSG_MAX] = "";
     bool found = command->count == 0;
 
     for (uint32_t i = 0; command->state == JOB_RUNNING && i < command->count; i++) {
@@ -416,8 +416,9 @@ int apply_load_job_control(struct state *state, const struct command_job_control
                            job->reason);
     }
     if (command->state != JOB_RUNNING)
-        snprintf(reason, sizeof reason, "%s by user '%s'", verbs[command->state],
-                 state->acting_user);
+        snprintf(reason, sizeof reason, "%s by user '%s'%s%.400s", verbs[command->state],
+                 state->acting_user, command->error[0] != '\0' ? " after this error: " : "",
+                 command->error);
     for (uint32_t i = 0; i < command->count; i++) {
         struct job *job = jobs_find(&state->jobs, command->jobs[i]);
         found = found || job != NULL;

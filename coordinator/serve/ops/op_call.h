@@ -257,6 +257,8 @@ op_printer op_print_status;
 
 op_lister op_list_grants;
 op_lister op_list_jobs;
+/* Why an export is paused or retries, as in SHOW EXPORT; "" without an error. */
+void op_export_error(const struct op_call *call, const struct job *job, struct tg_errmsg *error);
 op_lister op_list_information;
 op_lister op_list_catalog;
 

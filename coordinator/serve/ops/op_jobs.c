@@ -455,6 +455,19 @@ static int propose_job(struct op_call *call, struct tg_errmsg *msg)
     return err;
 }
 
+/* Only the leader knows the error of an export's last round, and forgets it with the job. */
+static void keep_export_error(const struct op_call *call, struct command_job_control *control)
+{
+    const struct state *state = op_state(call);
+    const struct job *job = control->count == 1 ? jobs_find(&state->jobs, control->jobs[0]) : NULL;
+    struct tg_errmsg error = {0};
+
+    if (job != NULL && job->kind == EXPORT_JOB && control->state == JOB_STOPPED &&
+        state_has(state, FEATURE_SAFE_DEFAULTS))
+        op_export_error(call, job, &error);
+    memcpy(control->error, error.text, sizeof control->error);
+}
+
 static int propose_control(struct op_call *call, struct tg_errmsg *msg)
 {
     struct command command = {.type = COMMAND_LOAD_JOB_CONTROL,
@@ -468,6 +481,8 @@ static int propose_control(struct op_call *call, struct tg_errmsg *msg)
     err = build_control(call, db, &command.job_control, msg);
     if (err == 0)
         err = check_resumable(op_state(call), &command.job_control, msg);
+    if (err == 0)
+        keep_export_error(call, &command.job_control);
     if (err == 0)
         op_submit(call, &command);
     command_close(&command);

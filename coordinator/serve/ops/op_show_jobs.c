@@ -550,6 +550,15 @@ static struct export_progress sum_tables(const struct row *row, struct tg_errmsg
     return sum;
 }
 
+void op_export_error(const struct op_call *call, const struct job *job, struct tg_errmsg *error)
+{
+    if (job->failed)
+        tg_fail(error, TG_IO, "%s", job->reason);
+    else
+        sum_tables(&(struct row){.call = call, .job = job, .planner = planner_of(call, job)},
+                   error);
+}
+
 static void print_export(const struct row *row, struct result *out)
 {
     const struct job *job = row->job;
