@@ -6,6 +6,7 @@
 #include "coordinator/machine/apply/audit_events.h"
 #include "coordinator/machine/apply/handlers.h"
 #include "coordinator/machine/apply/load_lease.h"
+#include "coordinator/machine/apply/new_names.h"
 #include "coordinator/machine/apply/users.h"
 #include "coordinator/machine/state/partitions.h"
 #include <string.h>
@@ -104,6 +105,8 @@ void state_apply(struct state *state, const struct command *command, struct appl
     if (txn != 0)
         result->err =
             command_authorize(state, command, txn_table_find(&state->txns, txn), &result->msg);
+    if (result->err == 0)
+        result->err = new_names_check(state, command, &result->msg);
     if (result->err == 0)
         result->err = dispatch(state, command, result);
     if (result->err != 0 && txn != 0)
