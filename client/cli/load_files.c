@@ -602,6 +602,15 @@ static void add_comment(const struct file_load *job, struct buf *headers)
         buf_printf(headers, "comment: %.*s%s\r\n", (int)len, comment, paths);
 }
 
+static void add_file_name(struct upload *upload)
+{
+    if (strcmp(upload->file.path, "-") == 0)
+        return;
+    buf_append_str(&upload->headers, "file_name: ");
+    client_url_encode(upload->file.path, &upload->headers);
+    buf_append_str(&upload->headers, "\r\n");
+}
+
 static bool send_files(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
@@ -624,6 +633,7 @@ static bool send_files(struct file_load *job)
         if (options->shared_keys != SHARED_KEYS_ALLOW)
             cli_header(&job->uploads[i].headers, "report_shared_keys", "true");
         add_comment(job, &job->uploads[i].headers);
+        add_file_name(&job->uploads[i]);
         buf_printf(&job->uploads[i].headers,
                    "%stxn_id: %" PRIu64
                    "\r\ntwo_phase_commit: true\r\nreport_conversions: true\r\n",
@@ -690,7 +700,8 @@ static void remedy_for(const struct file_load *job, const struct json_value *res
     else if (message_has(response, LOAD_INEXACT_VALUE))
         remedy_for_value(job, out);
     /* An exact load stops at its first bad row, and gives the number of that row. */
-    else if (has_bad_rows(response) || message_has(response, DORIS_DATA_QUALITY "row "))
+    else if (has_bad_rows(response) || message_has(response, DORIS_DATA_QUALITY "line ") ||
+             message_has(response, DORIS_DATA_QUALITY "row "))
         buf_printf(out, "; correct the bad rows%s",
                    can_discard ? ", or skip them with --max-filter-ratio" : "");
 }
