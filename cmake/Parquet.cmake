@@ -58,7 +58,7 @@ add_custom_command(
 
 # The crash handler and what it calls, compiled again without sanitizers or coverage.
 add_library(converter_base STATIC common/base/crash.c common/base/log_line.c
-                                  common/base/time_text.c common/base/utf8.c)
+                                  common/base/terminal_char.c common/base/time_text.c common/base/utf8.c)
 set_target_properties(converter_base PROPERTIES COMPILE_OPTIONS -ffunction-sections)
 target_link_libraries(converter_base PRIVATE tidegate_flags tg_version)
 add_custom_command(

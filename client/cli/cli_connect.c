@@ -2,6 +2,7 @@
 /* Helpers for subcommands that connect to a cluster. */
 #include "client/cli/cli_connect.h"
 #include "common/base/secret.h"
+#include "common/base/terminal.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -10,6 +11,7 @@
 
 int cli_failed(const struct tg_errmsg *msg)
 {
+    fflush(stdout); /* the error belongs after the rows */
     fprintf(stderr, "tidegate: %s\n", msg->text);
     return CLI_FAILED;
 }
@@ -112,9 +114,12 @@ void cli_condition_headers(struct buf *out, const struct cli_condition *conditio
 
 void cli_print_body(const struct http_reply *reply)
 {
+    const bool was_exact = terminal_set_exact(true);
+
     if (reply->body.len > 0 && fwrite(reply->body.data, 1, reply->body.len, stdout) > 0 &&
         reply->body.data[reply->body.len - 1] != '\n')
         putchar('\n');
+    terminal_set_exact(was_exact);
 }
 
 /* Prints a response that was not streamed: an envelope, or an error. */
@@ -139,8 +144,10 @@ int cli_print_json(const struct json_value *value, struct tg_errmsg *msg)
     json_value_print(value, &text);
     const char *line = buf_cstr(&text);
     int err = line != NULL ? 0 : tg_fail(msg, TG_NOMEM, "out of memory");
+    const bool was_exact = terminal_set_exact(true);
     if (line != NULL)
         puts(line);
+    terminal_set_exact(was_exact);
     buf_close(&text);
     return err;
 }
@@ -170,6 +177,7 @@ static bool write_stdout(void *data, const void *bytes, size_t len)
 {
     int *error = data;
 
+    terminal_set_exact(true); /* for good, because only rows follow */
     if (fwrite(bytes, 1, len, stdout) == len)
         return true;
     *error = errno;

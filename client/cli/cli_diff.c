@@ -11,6 +11,7 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 #include "common/base/check.h"
+#include "common/base/terminal.h"
 #include "common/base/time_text.h"
 #include "common/types/ids.h"
 
@@ -158,9 +159,11 @@ static void print_line(struct diff *d, char sign, const char *start, const char 
         return;
     print_heading(d);
     if (d->color)
-        printf("\033[%dm%c%s%s\033[m\n", sign == '-' ? 31 : 32, sign, start, rest);
-    else
-        printf("%c%s%s\n", sign, start, rest);
+        terminal_control(stdout, sign == '-' ? "\033[31m" : "\033[32m");
+    printf("%c%s%s", sign, start, rest);
+    if (d->color)
+        terminal_control(stdout, "\033[m");
+    putchar('\n');
 }
 
 /* Rows are compared in the columns of the later version, so they do not show a dropped one. */

@@ -13,6 +13,7 @@
 #include "client/cli/sql_script.h"
 #include "client/cli/table_print.h"
 #include "common/base/check.h"
+#include "common/base/terminal.h"
 #include "common/operation/result.h"
 #include "common/types/ids.h"
 #include "sql/expr/sql_lexer.h"
@@ -208,7 +209,8 @@ static const char *read_line(struct shell *shell, EditLine *editor)
 static int run_interactive(struct shell *shell)
 {
     setlocale(LC_CTYPE, "");
-    EditLine *editor = el_init("tidegate", stdin, stdout, stderr);
+    EditLine *editor =
+        el_init("tidegate", stdin, terminal_unguarded(stdout), terminal_unguarded(stderr));
     History *lines = history_init();
     HistEvent event;
     const char *line;
@@ -263,6 +265,7 @@ int cli_sql(int argc, char **argv)
     if (rc != CLI_OK || (rc = cli_connect(&connect, &shell.client)) != CLI_OK)
         return rc;
     shell.db = connect.db;
+    terminal_set_exact(shell.as_csv);
     if (files.count + args.count == 0)
         rc = isatty(STDIN_FILENO) ? run_interactive(&shell) : run_script(&shell, "-");
     for (size_t i = 0; i < files.count && rc == CLI_OK; i++)

@@ -9,6 +9,7 @@
 #include "client/cli/table_print.h"
 #include "client/client.h"
 #include "client/import/input_paths.h"
+#include "common/base/terminal.h"
 
 static bool has(const struct json_value *object, const char *key)
 {
@@ -30,8 +31,7 @@ static void print_between(const char *before, struct slice text, const char *aft
     if (text.len == 0)
         return;
     fputs(before, stdout);
-    for (size_t i = 0; i < text.len; i++)
-        putchar(text.data[i] < ' ' ? ' ' : text.data[i]);
+    terminal_print_inline(text, stdout);
     fputs(after, stdout);
 }
 

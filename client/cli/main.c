@@ -13,6 +13,7 @@
 #include "client/cli/cli_connect.h"
 #include "common/base/crash.h"
 #include "common/base/private_dir.h"
+#include "common/base/terminal.h"
 #include "common/base/version.h"
 
 /* A program of its own, so that nothing else needs libpq. */
@@ -163,6 +164,7 @@ static void reserve_standard_fds(void)
 int main(int argc, char **argv)
 {
     crash_install("tidegate", version_with_commit);
+    terminal_guard_streams();
     reserve_standard_fds();
     client_set_allocators();
     private_dir_set_umask();

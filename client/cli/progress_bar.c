@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/base/terminal.h"
 
 enum { REDRAW_MS = 200 };
 
@@ -37,5 +38,5 @@ void progress_bar_show(struct progress_bar *bar, uint64_t done)
 void progress_bar_erase(const struct progress_bar *bar)
 {
     if (bar->enabled)
-        fputs("\r\033[K", stderr);
+        terminal_control(stderr, "\r\033[K");
 }

@@ -7,8 +7,14 @@
 #include <sys/param.h>
 
 #include "client/client.h"
+#include "common/base/check.h"
+#include "common/base/terminal.h"
 
-enum { SHORT_CELL_BYTES = 4 * TABLE_WIDTH_MAX + 1 };
+struct cell_format {
+    enum terminal_layout layout;
+    bool shortens; /* to TABLE_WIDTH_MAX */
+    struct buf shown;
+};
 
 /* Counts UTF-8 characters. */
 static size_t width_of(struct slice text)
@@ -46,27 +52,32 @@ static void print_cell(struct slice text, size_t width, bool last, FILE *out)
         fprintf(out, "%*s", (int)(width - MIN(width, width_of(text))) + 2, "");
 }
 
-/* The text of a cell. With `shortened`, a long text is truncated into that buffer. */
-static struct slice shown_text(const struct json_value *cell, char shortened[SHORT_CELL_BYTES])
+/* What is printed for a cell. Valid until the next call. */
+static struct slice shown_text(const struct json_value *cell, struct cell_format *format)
 {
-    const struct slice text = cell_text(cell);
+    struct buf *shown = &format->shown;
     size_t len = 0;
 
-    if (shortened == NULL || width_of(text) <= TABLE_WIDTH_MAX)
-        return text;
-    while (width_of(slice_of(text.data, len + 1)) <= TABLE_WIDTH_MAX - strlen("..."))
-        len++;
-    snprintf(shortened, SHORT_CELL_BYTES, "%.*s...", (int)len, (const char *)text.data);
-    return slice_str(shortened);
+    buf_clear(shown);
+    terminal_escape(cell_text(cell), format->layout, shown);
+    if (format->shortens && width_of(buf_slice(shown)) > TABLE_WIDTH_MAX) {
+        while (width_of(slice_of(shown->data, len + 1)) <= TABLE_WIDTH_MAX - strlen("..."))
+            len++;
+        shown->len = len;
+        buf_append_str(shown, "...");
+    }
+    TG_CHECK_MEMORY(buf_cstr(shown) != NULL);
+    return buf_slice(shown);
 }
 
-static bool print_aligned(const struct json_value *value, size_t rows_max, char *shortened,
-                          FILE *out)
+/* A line break in a value would pass for another row. A single row, such as a definition, keeps them. */
+static bool print_aligned(const struct json_value *value, size_t rows_max, bool shortens, FILE *out)
 {
     const struct json_value *meta = json_value_get(value, "meta");
     const struct json_value *rows = json_value_get(value, "data");
     size_t widths[TABLE_COLUMNS_MAX] = {0};
     size_t columns = json_value_count(meta);
+    struct cell_format header = {.layout = TERMINAL_ONE_LINE}, body = {.shortens = shortens};
     const struct json_value *row, *cell;
     struct json_iter iter;
     struct json_iter cells;
@@ -74,39 +85,41 @@ static bool print_aligned(const struct json_value *value, size_t rows_max, char 
     if (json_value_kind(meta) != JSON_ARRAY || json_value_kind(rows) != JSON_ARRAY ||
         columns > TABLE_COLUMNS_MAX)
         return false;
+    body.layout = json_value_count(rows) == 1 && !shortens ? TERMINAL_LINES : TERMINAL_ONE_LINE;
     json_iter_init(&iter, meta);
     for (size_t i = 0; json_iter_element(&iter, &cell); i++)
-        widen(widths, i, json_value_text(json_value_get(cell, "name")));
+        widen(widths, i, shown_text(json_value_get(cell, "name"), &header));
     json_iter_init(&iter, rows);
     for (size_t n = 0; n < rows_max && json_iter_element(&iter, &row); n++) {
         json_iter_init(&cells, row);
         for (size_t i = 0; json_iter_element(&cells, &cell); i++)
-            widen(widths, i, shown_text(cell, shortened));
+            widen(widths, i, shown_text(cell, &body));
     }
     json_iter_init(&iter, meta);
     for (size_t i = 0; json_iter_element(&iter, &cell); i++)
-        print_cell(json_value_text(json_value_get(cell, "name")), widths[i], i + 1 == columns, out);
+        print_cell(shown_text(json_value_get(cell, "name"), &header), widths[i], i + 1 == columns,
+                   out);
     fputc('\n', out);
     json_iter_init(&iter, rows);
     for (size_t n = 0; n < rows_max && json_iter_element(&iter, &row); n++) {
         json_iter_init(&cells, row);
         for (size_t i = 0; i < columns && json_iter_element(&cells, &cell); i++)
-            print_cell(shown_text(cell, shortened), widths[i], i + 1 == columns, out);
+            print_cell(shown_text(cell, &body), widths[i], i + 1 == columns, out);
         fputc('\n', out);
     }
+    buf_close(&header.shown);
+    buf_close(&body.shown);
     return true;
 }
 
 bool table_print(const struct json_value *value, FILE *out)
 {
-    return print_aligned(value, SIZE_MAX, NULL, out);
+    return print_aligned(value, SIZE_MAX, false, out);
 }
 
 bool table_print_sample(const struct json_value *value, size_t rows_max, FILE *out)
 {
-    char shortened[SHORT_CELL_BYTES];
-
-    return print_aligned(value, rows_max, shortened, out);
+    return print_aligned(value, rows_max, true, out);
 }
 
 /* Whether a reader of CSV would split the text, or take it for NULL or for a byte order mark. */

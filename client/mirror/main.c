@@ -26,6 +26,7 @@
 #include "common/base/crash.h"
 #include "common/base/log.h"
 #include "common/base/secret.h"
+#include "common/base/terminal.h"
 #include "common/base/version.h"
 
 enum { STOP_S = 5, RETRY_MS = 100, RETRY_MS_MAX = 5000, FIRST_ATTEMPTS = 3, REFUSALS_MAX = 8 };
@@ -739,6 +740,7 @@ int main(int argc, char **argv)
     struct command command = {.connect = CLI_CONNECT_INIT};
 
     crash_install("tidegate-mirror", version_with_commit);
+    terminal_guard_streams();
     client_set_allocators();
     if (argc == 2 && strcmp(argv[1], "--version") == 0)
         return printf("tidegate-mirror %s\n", version_with_commit) < 0;

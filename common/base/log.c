@@ -115,30 +115,17 @@ void log_write(enum log_level level, const char *component, const char *format, 
 
 const char *log_quote(const char *text)
 {
-    /* A byte may expand to four ("\x01"); add quotes, ellipsis and NUL. */
-    static _Thread_local char buffers[QUOTE_BUFFERS][QUOTE_TEXT_MAX * 4 + 8];
+    /* A byte may expand to two; add quotes, ellipsis and NUL. */
+    static _Thread_local char buffers[QUOTE_BUFFERS][QUOTE_TEXT_MAX * 2 + 8];
     static _Thread_local unsigned next;
-    static const char hex[] = "0123456789abcdef";
     char *start = buffers[next++ % QUOTE_BUFFERS];
     char *out = start;
     *out++ = '"';
     size_t i = 0;
     for (; text != NULL && text[i] != '\0' && i < QUOTE_TEXT_MAX; i++) {
-        unsigned char c = (unsigned char)text[i];
-        if (c == '"' || c == '\\') {
+        if (text[i] == '"' || text[i] == '\\')
             *out++ = '\\';
-            *out++ = (char)c;
-        } else if (c == '\n' || c == '\t' || c == '\r') {
-            *out++ = '\\';
-            *out++ = c == '\n' ? 'n' : c == '\t' ? 't' : 'r';
-        } else if (c < ' ' || c == 0x7F) {
-            *out++ = '\\';
-            *out++ = 'x';
-            *out++ = hex[c >> 4];
-            *out++ = hex[c & 15];
-        } else {
-            *out++ = (char)c;
-        }
+        *out++ = text[i];
     }
     if (text != NULL && text[i] != '\0' && i == QUOTE_TEXT_MAX) {
         memcpy(out, "...", 3);

@@ -9,8 +9,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/terminal_char.h"
 #include "common/base/time_text.h"
-#include "common/base/utf8.h"
 
 enum { TAIL_BYTES = sizeof "...\"}" /* its NUL becomes the newline */ };
 
@@ -36,27 +36,24 @@ size_t log_line_format(char out[LOG_LINE_BYTES], const char *time, const char *l
                        const char *module, const char *message)
 {
     const bool json = json_program != NULL;
-    size_t len = format_head(out, time, level, module), rest = strlen(message);
+    size_t len = format_head(out, time, level, module);
+    struct slice rest = slice_of(message, strlen(message));
+    char scratch[TERMINAL_ESCAPE_BYTES];
 
-    while (rest > 0) {
-        const size_t valid = json ? utf8_char_len(message, rest) : 1;
-        const bool escaped = json && (*message == '"' || *message == '\\');
-        /* A control character would let a value forge another line. */
-        const char *bytes = valid == 0                      ? "\xEF\xBF\xBD"
-                            : (unsigned char)*message < ' ' ? " "
-                                                            : message;
-        const size_t size = valid == 0 ? 3 : valid, taken = valid == 0 ? 1 : valid;
+    while (rest.len > 0) {
+        struct slice after = rest;
+        const struct slice shown = terminal_next(&after, TERMINAL_ONE_LINE, scratch);
+        const bool escaped = json && (shown.data[0] == '"' || shown.data[0] == '\\');
 
-        if (len + escaped + size > LOG_LINE_BYTES - TAIL_BYTES)
+        if (len + escaped + shown.len > LOG_LINE_BYTES - TAIL_BYTES)
             break;
         if (escaped)
             out[len++] = '\\';
-        memcpy(out + len, bytes, size);
-        len += size;
-        message += taken;
-        rest -= taken;
+        memcpy(out + len, shown.data, shown.len);
+        len += shown.len;
+        rest = after;
     }
-    return len + (size_t)snprintf(out + len, TAIL_BYTES, "%s%s", rest > 0 ? "..." : "",
+    return len + (size_t)snprintf(out + len, TAIL_BYTES, "%s%s", rest.len > 0 ? "..." : "",
                                   json ? "\"}" : "");
 }
 

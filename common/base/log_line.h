@@ -12,7 +12,7 @@ enum { LOG_LINE_BYTES = 4096 };
 /* Selects JSON, with this value of "program", or text for NULL. Call before starting threads. */
 void log_line_use_json(const char *program);
 /* Formats a line without its newline and returns its length. Truncates the message with "...", and
- * replaces its control characters and, in JSON, its invalid UTF-8. level is in upper case. */
+ * escapes it as terminal_char.h says, so that no value can forge a line. level is in upper case. */
 size_t log_line_format(char out[LOG_LINE_BYTES], const char *time, const char *level,
                        const char *module, const char *message);
 /* Adds the newline and writes to standard error. Ignores errors: a full disk must not stop the

@@ -9,6 +9,7 @@
 #include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
+#include "common/base/terminal.h"
 #include "common/base/version.h"
 #include "common/net/access_log.h"
 #include "coordinator/consensus/raft_fsm.h"
@@ -67,6 +68,7 @@ int main(int argc, char **argv)
     int err;
 
     crash_install("tidegate-coordinator", version_with_commit);
+    terminal_guard_streams();
     private_dir_set_umask();
     /* Raft issues concurrent disk writes in this pool. Must be set before the first loop opens. */
     setenv("UV_THREADPOOL_SIZE", "16", 0);

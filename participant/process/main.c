@@ -11,6 +11,7 @@
 #include "common/base/knob.h"
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
+#include "common/base/terminal.h"
 #include "common/base/version.h"
 #include "common/net/access_log.h"
 #include "participant/process/participant.h"
@@ -52,6 +53,7 @@ int main(int argc, char **argv)
     int err;
 
     crash_install("tidegate-participant", version_with_commit);
+    terminal_guard_streams();
     private_dir_set_umask();
     /* Heartbeats and identity updates block on disk I/O in this pool; libuv's default is 4. */
     setenv("UV_THREADPOOL_SIZE", "8", 0);

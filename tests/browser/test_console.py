@@ -197,6 +197,10 @@ def test_a_version_says_what_it_did(c, console, tmp_path):
         sees(page, f"{totals} updated, 0 deleted")
         sees(page, "2 → 180")
     expect(page.locator("body")).not_to_contain_text("[paths")
+    page.goto("/ui#/tables/d/p?version=3")
+    expect(page.locator("tr[aria-current]")).to_contain_text("dropped column note")
+    expect(page.get_by_role("region", name="Version 3")).to_contain_text("dropped column note")
+    expect(page.get_by_role("alert")).to_have_count(0)
 
 
 def test_late_error_and_a_typed_statement(c, console):
@@ -416,7 +420,7 @@ def test_timeline_pages_links_and_bars(c, console):
     c.sql("ALTER TABLE d.t RENAME COLUMN v w")
     c.sql("TRUNCATE TABLE d.t")
     for version, column, text in (
-        ("54", "", "No rows changed"),
+        ("54", "", "renamed column v to w"),
         ("55", "w", "100 deleted"),
         ("8", "v", "v8"),
     ):
@@ -684,8 +688,9 @@ def test_recycle_bin_events_and_users(c, console):
     sees(page, "Nothing to recover")
 
     # A browser resolves this name, so the request would be about the database.
-    c.sql("CREATE TABLE d.`.` (k INT)")
-    c.sql("DROP TABLE d.`.`")
+    c.sql("CREATE DATABASE __restore_old")  # a backup may still have it
+    c.sql("CREATE TABLE __restore_old.`.` (k INT)")
+    c.sql("DROP TABLE __restore_old.`.`")
     rows.get_by_text("Purge…").click()
     click(page, "Purge permanently", "button")
     expect(page.get_by_role("alert")).to_contain_text("use the SQL page")

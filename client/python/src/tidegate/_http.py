@@ -25,10 +25,12 @@ import urllib3
 from urllib3 import BaseHTTPResponse
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, SSLError
 
+from ._terminal import escape_record
 from .errors import ConflictError, OutcomeUnknownError, RequestError, UnavailableError
 
 T = TypeVar("T")
 log = logging.getLogger("tidegate")
+log.addFilter(escape_record)
 
 DEFAULT_PORT = 8030
 SCHEMES = (None, "http", "https")

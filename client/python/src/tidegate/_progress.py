@@ -6,6 +6,7 @@ import sys
 import time
 
 from ._input import Input
+from ._terminal import escaped
 
 DELAY_S = 0.5  # a shorter load shows nothing
 INTERVAL_S = 0.1
@@ -22,7 +23,7 @@ class Progress:
         if enabled is None:
             enabled = sys.stderr is not None and sys.stderr.isatty()
         self._enabled = enabled
-        self._table = table
+        self._table = escaped(table)
         self._source = source
         self._due = time.monotonic() + DELAY_S
         self._shown = 0  # characters

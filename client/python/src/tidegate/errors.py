@@ -1,9 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """The exceptions of the package. A failed write may have committed only after OutcomeUnknownError."""
 
+from ._terminal import escaped
+
 
 class Error(Exception):
-    """The base class."""
+    """The base class. Its text shows control characters as escapes; `args` has them as they are."""
+
+    def __str__(self) -> str:
+        return escaped(super().__str__())
 
 
 class RequestError(Error):

@@ -67,7 +67,7 @@ static void test_json(void **state)
     log_warn("raft", "a=\"\\\n\xC3\xA9\xC3(\xED\xA0\x80");
     assert_string_equal(seen.last + strlen("{\"time\":\"") + 27,
                         "\",\"level\":\"WARN\",\"program\":\"p\",\"module\":\"raft\",\"message\":"
-                        "\"a=\\\"\\\\ \u00E9\uFFFD(\uFFFD\uFFFD\uFFFD\"}");
+                        "\"a=\\\"\\\\\\\\n\u00E9\\\\xc3(\\\\xed\\\\xa0\\\\x80\"}");
     /* Truncation at every position within an escape or a character. */
     for (size_t i = 0; i < 16; i++) {
         struct buf text = BUF_INIT;
@@ -144,14 +144,14 @@ static void test_level_parse(void **state)
     assert_int_equal(log_level_parse("", &level), TG_INVALID);
 }
 
-static void test_newlines_replaced(void **state)
+static void test_newlines_escaped(void **state)
 {
     (void)state;
     struct seen seen = {0};
     log_set_sink(remember, &seen);
     log_info("x", "forged %s", "a\n2026 ERROR y");
     assert_int_equal(seen.bad, 0);
-    assert_non_null(strstr(seen.last, "forged a 2026 ERROR y"));
+    assert_non_null(strstr(seen.last, "forged a\\n2026 ERROR y"));
     char text[10000];
     memset(text, 'z', sizeof text);
     text[sizeof text - 1] = '\0';
@@ -166,16 +166,15 @@ static void test_newlines_replaced(void **state)
 static void test_quote(void **state)
 {
     (void)state;
-    assert_string_equal(log_quote("a \"b\"\n\\\x01\xC3\xA9"),
-                        "\"a \\\"b\\\"\\n\\\\\\x01\xC3\xA9\"");
+    assert_string_equal(log_quote("a \"b\"\n\\\x01\xC3\xA9"), "\"a \\\"b\\\"\n\\\\\x01\xC3\xA9\"");
     assert_string_equal(log_quote(NULL), "\"\"");
     char text[1000];
-    memset(text, '\x02', sizeof text);
+    memset(text, '"', sizeof text);
     text[sizeof text - 1] = '\0';
     const char *quoted = log_quote(text);
-    assert_int_equal(strlen(quoted), 400 * 4 + 3 + 2);
+    assert_int_equal(strlen(quoted), 400 * 2 + 3 + 2);
     text[400] = '\0';
-    assert_int_equal(strlen(log_quote(text)), 400 * 4 + 2);
+    assert_int_equal(strlen(log_quote(text)), 400 * 2 + 2);
     const char *first = log_quote("first");
     const char *second = log_quote("second");
     assert_string_equal(first, "\"first\"");
@@ -213,7 +212,7 @@ int main(void)
         cmocka_unit_test(test_json_of_failed_assertions),
         cmocka_unit_test(test_level_filter),
         cmocka_unit_test(test_level_parse),
-        cmocka_unit_test(test_newlines_replaced),
+        cmocka_unit_test(test_newlines_escaped),
         cmocka_unit_test(test_quote),
         cmocka_unit_test(test_concurrent_lines),
     };
