@@ -28,7 +28,6 @@ static void report_activities(const struct participant_env *env, struct activity
         activity_report_set_crashes(report, env->crashes, wall_us);
         activity_report_set_suspects(report,
                                      (wall_us - MIN(wall_us, env->crashes->read_us)) / 1000);
-        report->kills = running_work_kills();
     }
     report->stall_count = activity_find_stalls((uint32_t)env->options->stall_report_s,
                                                report->stalls, ACTIVITY_STALLS_MAX);
@@ -81,7 +80,11 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     message->seen = core->heartbeat.presented = store_log_points(core->store);
     message->alarms = atomic_load(&core->heartbeat.alarms);
     report_activities(&core->env, &message->activities);
-    compactor_report_failures(core->compactor, &message->activities);
+    if (level_has(atomic_load(&core->identity.feature_level), FEATURE_SAFE_DEFAULTS)) {
+        /* An earlier leader would refuse a report with these fields. */
+        message->activities.kills = running_work_kills();
+        compactor_report_failures(core->compactor, &message->activities);
+    }
     strcpy(message->program_version, TIDEGATE_VERSION);
     if (err == 0)
         compactor_report(core->compactor, message);
