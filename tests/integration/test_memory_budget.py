@@ -45,6 +45,7 @@ def repeat_path(c, value_mib, stored):
     columns = ["k", *names, "y", f"s=coalesce({','.join(names)})"] if stored else ["k", "s", *names]
     headers = {
         "format": "json",
+        "exact": "false",  # a value may be longer than the column allows
         "read_json_by_line": "true",
         "columns": ",".join(columns),
         "jsonpaths": json.dumps(["$.k"] + ["$.s"] * 1001),

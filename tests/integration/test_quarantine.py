@@ -327,6 +327,20 @@ def test_work_that_gets_its_node_killed_at_once(cluster, failpoint, work):
     assert not problem(c, "nodes_killed")
 
 
+@pytest.mark.long
+def test_flush_that_gets_every_replica_killed(cluster):
+    c = start(cluster, participant=FLUSH_AT_ONCE)
+    bug = Bug(c, f"compact.before_flush@{table_id(c, 't')}", "kill")
+    with contextlib.suppress(*tide.NETWORK_ERRORS):
+        c.load("t", "".join(f"{k}\t1\n" for k in range(20)))
+    bug.wait_quarantined("flush")
+    bug.run_until("the nodes are back", lambda: all(node.ready() for node in bug.deaths))
+    c.wait_healthy()
+    c.load_ok("t", "20\t1\n")
+    assert keys_of(c, "t") == list(range(21))
+    assert problem(c, "nodes_killed") and all(node.alive() for node in bug.deaths)
+
+
 # ---- the option ----
 
 

@@ -195,6 +195,29 @@ static void test_aggregate(void **state)
     check_model(KEY_AGGREGATE, 3);
 }
 
+/* With so small a budget, each row exceeds its run's share, and is decoded only when it is taken. */
+static void test_histories_in_which_every_row_is_oversized(void **state)
+{
+    for (int model = 0; model < 4; model++) {
+        if (model > 0)
+            close_world(state);
+        open_world(model > 0, model % 2 == 0, (uint64_t)model);
+        if (model >= 2)
+            use_rules(model == 3);
+        world.memory.limit = 4096;
+        local->memory = &world.memory;
+        struct memory_account *account = memory_account_open_unlimited(&world.memory);
+        for (int step = 0; step < 24; step++) {
+            load_random(false);
+            maintain_at_random(first);
+            memory_account_enter(account);
+            check_all_modes(world.version - below(world.version));
+            memory_account_enter(NULL);
+        }
+        memory_account_close(account);
+    }
+}
+
 /* ---- steps that run out of memory ---- */
 
 /* Makes the next `count` builds of runs fail. */
@@ -264,6 +287,7 @@ int main(void)
         cmocka_unit_test_teardown(test_duplicate, close_world),
         cmocka_unit_test_teardown(test_unique, close_world),
         cmocka_unit_test_teardown(test_aggregate, close_world),
+        cmocka_unit_test_teardown(test_histories_in_which_every_row_is_oversized, close_world),
         cmocka_unit_test_teardown(test_steps_repeat_with_half_of_their_inputs, close_world),
         cmocka_unit_test_teardown(test_clustering_repeats_with_half_of_its_versions, close_world),
     };
