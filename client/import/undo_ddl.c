@@ -4,9 +4,10 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 /* Returns TG_REFUSED if the statement certainly stays in effect. */
-static int request_undo(const struct destination *d, struct tg_errmsg *msg)
+static int request_undo(const struct destination *d, bool *keeps_types, struct tg_errmsg *msg)
 {
     struct buf target = BUF_INIT;
     const struct json_value *data;
@@ -22,10 +23,11 @@ static int request_undo(const struct destination *d, struct tg_errmsg *msg)
     client_url_encode(d->label, &target);
     const int err = client_call(d->client, "POST", buf_cstr(&target), &data, msg);
     buf_close(&target);
+    *keeps_types = err == 0 && strcmp(client_json_str(data, "action", ""), "drop_columns") == 0;
     return err;
 }
 
-static void report_undone(const struct destination *d, struct buf *report)
+static void report_undone(const struct destination *d, bool keeps_types, struct buf *report)
 {
     if (d->ddl.kind == OWN_DDL_CREATE) {
         buf_printf(report, "Dropped the new table %s.%s again.", d->db, d->table);
@@ -34,15 +36,8 @@ static void report_undone(const struct destination *d, struct buf *report)
         buf_append_u8(report, '\n');
         return;
     }
-    const uint64_t restored = d->ddl.version - 1;
-
-    buf_printf(report, "Undid the ALTER TABLE of %s.%s by restoring version %" PRIu64 ".\n", d->db,
-               d->table, restored);
-    if (restored > 0)
-        buf_printf(report,
-                   "warning: the loads up to version %" PRIu64 " can no longer be reverted; "
-                   "tidegate restore still returns to a version before them\n",
-                   restored);
+    buf_printf(report, "Undid the ALTER TABLE of %s.%s%s.\n", d->db, d->table,
+               keeps_types ? ", except for its wider types, which an export already has" : "");
 }
 
 static void report_kept(const struct destination *d, bool is_certain, const char *reason,
@@ -59,12 +54,13 @@ static void report_kept(const struct destination *d, bool is_certain, const char
 void undo_ddl(const struct destination *d, struct buf *report)
 {
     struct tg_errmsg reason = {0};
+    bool keeps_types = false;
 
     if (d->ddl.kind == OWN_DDL_NONE)
         return;
-    const int err = request_undo(d, &reason);
+    const int err = request_undo(d, &keeps_types, &reason);
     if (err == 0)
-        report_undone(d, report);
+        report_undone(d, keeps_types, report);
     else
         report_kept(d, err == TG_REFUSED, reason.text, report);
 }
@@ -82,24 +78,30 @@ int undo_ddl_watch(struct destination *d, uint64_t *since_us)
     return err;
 }
 
-static bool note_restore(void *is_restored, const struct json_value *instant)
+static bool note_found(void *is_found, const struct json_value *instant)
 {
     (void)instant;
-    *(bool *)is_restored = true;
+    *(bool *)is_found = true;
     return true;
 }
 
 int undo_ddl_check_watch(struct destination *d, uint64_t since_us)
 {
-    char filter[64];
-    bool is_restored = false;
+    /* The second is the pattern undo\_alter%, for the labels that the server gives to an undo. */
+    static const char *const kinds[] = {"action=restore", "label=undo%5C_alter%25"};
+    bool is_found = false;
+    int err = 0;
 
-    snprintf(filter, sizeof filter, "action=restore&from=%" PRIu64, since_us + 1);
-    const int err = destination_visit_instants(d, filter, note_restore, &is_restored);
-    if (err != 0 || !is_restored)
+    for (size_t i = 0; err == 0 && i < sizeof kinds / sizeof kinds[0]; i++) {
+        char filter[96];
+
+        snprintf(filter, sizeof filter, "%s&from=%" PRIu64, kinds[i], since_us + 1);
+        err = destination_visit_instants(d, filter, note_found, &is_found);
+    }
+    if (err != 0 || !is_found)
         return err;
     return tg_fail(&d->msg, TG_ALTERED,
-                   "table %s.%s was restored meanwhile, so its columns may not hold the input; run "
-                   "the same command again",
+                   "table %s.%s may have lost columns or types meanwhile, by a restore or an undo; "
+                   "run the same command again",
                    d->db, d->table);
 }

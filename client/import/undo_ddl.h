@@ -14,7 +14,7 @@ void undo_ddl(const struct destination *destination, struct buf *report);
 /* Another import can undo its ALTER TABLE after this one has examined the columns, until this one's
  * first load starts. An exact load then fails, but a lenient one would lose values that --evolve must
  * keep. For such a load, call the first function before examining the columns, and the second after
- * the upload. The second returns TG_ALTERED if the table was restored in between. */
+ * the upload. The second returns TG_ALTERED after a restore or an undo in between. */
 int undo_ddl_watch(struct destination *destination, uint64_t *since_us);
 int undo_ddl_check_watch(struct destination *destination, uint64_t since_us);
 

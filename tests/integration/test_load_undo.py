@@ -13,6 +13,7 @@ import pytest
 import tide
 from export_history import DatabaseExport, Export
 from iceberg_table import canonical
+from lossy_proxy import LossyProxy
 
 NUMBERS = itertools.count()
 WIDER = "k,v,extra\n2,-0.5,x\n"
@@ -96,7 +97,7 @@ def test_rejected_file_does_not_widen_the_table(db):
     db.load("k,v\n1,10\n", "--create")
     before = db.definition()
     output = db.rejected(WIDER, "--create", "--evolve")
-    assert f"Undid the ALTER TABLE of {db.name}.t" in output
+    assert f"Undid the ALTER TABLE of {db.name}.t.\n" in output and "warning" not in output
     assert (db.definition(), db.rows()) == (before, [["1", "10"]])
     # Only a statement of the command itself is undone.
     assert "Undid" not in db.rejected("k,v\n2,20\n", "--create", "--evolve")
@@ -244,6 +245,24 @@ def test_without_drop_priv(db):
     assert db.rows() == []
 
 
+def test_lenient_load_notices_an_undo_before_it_began(db):
+    db.load("k,v\n1,10\n", "--create")
+    made = db.c.sql("ALTER TABLE t MODIFY COLUMN v DECIMAL(30,1)", db.name)
+    undo = f"/api/{db.name}/t/_undo_ddl?table_id={made['table_id']}&version=2"
+    proxy = LossyProxy(db.c.address())
+    arguments = [*db.arguments("k,v\n2,0.5\n", "--evolve", "--lenient")]
+    arguments[arguments.index("--url") + 1] = proxy.address
+    with contextlib.closing(proxy):
+        with proxy.hold(b'"Success"') as wait_begun:
+            process = subprocess.Popen(
+                [os.path.join(tide.BIN, "tidegate"), *arguments], text=True, stderr=subprocess.PIPE
+            )
+            wait_begun()
+            assert tide.request(db.c.address(), "POST", undo).status == 200
+        assert "lost columns or types meanwhile" in process.communicate(timeout=tide.DEADLINE_S)[1]
+    assert db.rows() == [["1", "10"]]
+
+
 def test_lenient_load_notices_that_its_columns_were_taken_back(db):
     db.load("k,v\n1,10\n", "--create")
     db.sql("ALTER TABLE t ADD COLUMN extra STRING")
@@ -254,7 +273,7 @@ def test_lenient_load_notices_that_its_columns_were_taken_back(db):
         )
         point.wait_reached()
         db.sql("RESTORE TABLE t TO VERSION 1")
-    assert "was restored meanwhile" in process.communicate(timeout=tide.DEADLINE_S)[1]
+    assert "lost columns or types meanwhile" in process.communicate(timeout=tide.DEADLINE_S)[1]
     assert db.rows() == [["1", "10"]]
 
 
