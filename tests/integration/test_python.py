@@ -464,17 +464,6 @@ def test_create_refuses_before_it_creates(client, columns, key, error):
     assert client.sql("SHOW TABLES FROM d LIKE 'refused'").num_rows == 0
 
 
-def test_failed_load_reports_its_new_table(client):
-    data = {"t": pa.array([1], pa.timestamp("ns"))}
-    with pytest.raises(tidegate.RequestError, match="created table d.left, .* TABLE `d`.`left`$"):
-        client.load("d.left", data, create=True)
-    with pytest.raises(tidegate.RequestError) as error:
-        client.load("d.left", data, create=True)
-    assert "DROP" not in str(error.value)
-    with pytest.raises(tidegate.RequestError, match="created table d.left2"):
-        client.transaction("d").load("left2", data, create=True)
-
-
 def test_only_inferred_decimals_are_widened(c, client):
     small, large = Decimal("1.25"), Decimal("12345.50")
     declared = pa.array([small], pa.decimal128(4, 2))

@@ -115,7 +115,7 @@ def test_loads_at_once(client):
     assert found == [(i, 2**-i) for i in range(5)]
 
 
-@pytest.mark.parametrize("step", ["_plan", "_sql.execute"])
+@pytest.mark.parametrize("step", ["_plan", "_sql.define"])
 def test_table_changes_meanwhile(c, client, monkeypatch, step):
     t = new_table(c, "k INT, n INT")
     owner = tidegate._evolve if step == "_plan" else tidegate._sql
@@ -182,6 +182,28 @@ def test_values_that_no_type_holds_can_be_left_to_the_load(c, client):
         [1, Decimal("0.2"), time, None],
         [2, None, None, 1],
     ]
+
+
+def test_refused_load_leaves_nothing(c, client):
+    t = new_table(c, "k INT, v INT NOT NULL")
+    client.load(t, {"k": [1], "v": [1]})
+    before = types(client, t)
+    with pytest.raises(tidegate.RequestError, match="NULL|null"):
+        client.load(t, {"k": [2, 3], "v": [0.5, None], "added": [1, 2]}, evolve=True)
+    assert types(client, t) == before
+    with client.transaction("d") as txn:
+        txn.load(t, {"k": [2], "v": [2], "added": [1]}, evolve=True)
+        txn.abort("a check has failed")
+    assert types(client, t) == before
+    client.sql(f"REVERT TABLE {t} VERSION 1")
+
+    nanoseconds = {"at": pa.array([1], pa.timestamp("ns"))}
+    with pytest.raises(tidegate.RequestError):
+        client.load("d.never", nanoseconds, create=True)
+    with pytest.raises(tidegate.RequestError), client.transaction("d") as txn:
+        txn.load("never_either", {"k": [1]}, create=True)
+        txn.load("never", nanoseconds, create=True)
+    assert client.sql("SHOW TABLES FROM d LIKE 'never%'").num_rows == 0
 
 
 def test_refused_changes(c, client):

@@ -8,7 +8,7 @@ narrows a type. After such a refusal, the changes are planned again.
 
 import re
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from . import _sql
 from ._http import Transport, log
@@ -57,36 +57,39 @@ def read_columns(http: Transport, name: TableName) -> dict[str, Existing]:
     return {folded(column.name): column for column in columns}
 
 
-def evolve(http: Transport, name: TableName, given: Sequence[Column], tolerance: Tolerance) -> None:
+def evolve(
+    http: Transport, name: TableName, given: Sequence[Column], tolerance: Tolerance
+) -> dict[str, Any]:
     """Alters the table if it does not hold the input's columns. Those without values are not added.
+    Returns the response to the statement, or an empty one.
 
     Raises RequestError, and changes nothing, if a change is impossible.
     """
     columns = read_columns(http, name)
     for _ in range(ATTEMPTS):
         if not (clauses := _plan(name, columns, given, tolerance)):
-            return
+            return {}
         # The plan may have taken long, and MODIFY COLUMN would undo a change of the attributes.
         planned_for, columns = columns, read_columns(http, name)
         if columns != planned_for:
             continue
         statement = f"ALTER TABLE {name.sql} {', '.join(clauses)}"
         try:
-            _sql.execute(http, statement, None, is_idempotent=True)
+            response = _sql.define(http, statement)
         except RequestError as error:
             if (columns := read_columns(http, name)) != planned_for:
                 continue
             raise _failure(name, str(error), error.status, error.cause) from None
         log.info("%s", statement)
-        return
+        return response
     raise _failure(name, "others kept changing its columns; repeat the load")
 
 
 def check_holds(
     http: Transport, name: TableName, given: Sequence[Column], tolerance: Tolerance
 ) -> None:
-    """Raises RequestError if the table would have to evolve again. Until a load has started, the
-    command `tidegate load` can undo an ALTER TABLE that this load relies on."""
+    """Raises RequestError if the table would have to evolve again. Until a load has started,
+    another client can undo an ALTER TABLE that this load relies on."""
     if _plan(name, read_columns(http, name), given, tolerance):
         raise _failure(name, "its columns were restored or dropped meanwhile; repeat the load")
 

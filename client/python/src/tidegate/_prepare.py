@@ -27,6 +27,7 @@ from ._schema import (
     is_number,
     is_row_number,
 )
+from ._undo import OwnStatements
 from .errors import RequestError
 
 TEXT_TYPES = ("CHAR", "VARCHAR", "STRING")  # as _schema reports them
@@ -43,10 +44,10 @@ class Preparation:
     evolve: bool
     exact: Exact
     options: Mapping[str, Any]
+    statements: OwnStatements
 
-    def run(self, http: Transport, load: Load, label: str | None = None) -> bool:
-        """Returns whether it has created the table. If `label` has committed, it alters nothing,
-        because the input will not be stored."""
+    def run(self, http: Transport, load: Load, label: str | None = None) -> None:
+        """If `label` has committed, it alters nothing, because the input will not be stored."""
         name, source = load.name, load.source
         layout = Layout.of(
             self.key, self.partition_by, load.is_partial, self.options.get("timezone")
@@ -59,21 +60,20 @@ class Preparation:
                 try:
                     table = _sql.describe(http, name)
                 except RequestError:  # the load reports the missing table or privilege
-                    return False
+                    return
                 self._fit(http, load, table, label)
-            return False
+            return
         table = _sql.describe(http, name, may_be_missing=self.create)
         if is_new := table is None:
-            _sql.create_table(http, name, self._new_columns(source, layout), layout)
+            columns = self._new_columns(source, layout)
+            self.statements.add(name, _sql.create_table(http, name, columns, layout))
             table = _sql.describe(http, name)  # another client may have been first
         _sql.check_layout(http, name, table, layout)
-        # A table stays if the load that created it fails, so a retry is its first load too.
+        # A table stays if the process that created it is killed, so a retry is its first load too.
         may_be_first = self.create and layout.key and load.keys.is_default
         if may_be_first and (is_new or _has_no_version(http, name)):
             load.keys.guard_new_key()
-        with _sql.reporting_new_table(name, is_new):
-            self._fit(http, load, table, label)
-        return is_new
+        self._fit(http, load, table, label)
 
     def _new_columns(self, source: Input, layout: Layout) -> list[Column]:
         given = columns_of(source.schema, source.batches_in_memory())
@@ -102,7 +102,7 @@ class Preparation:
                 misfits=not self.exact or skips_bad_rows, rounding=self.exact == "allow_rounding"
             )
             given = columns_of(source.schema, batches)
-            _evolve.evolve(http, name, given, tolerance)
+            self.statements.add(name, _evolve.evolve(http, name, given, tolerance))
             if any(tolerance):  # an exact load fails by itself
                 load.check_table = lambda: _evolve.check_holds(http, name, given, tolerance)
             check = _BatchCheck(name, _sql.describe(http, name), self)

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs SQL statements, and creates the table of a load."""
 
-import contextlib
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import pyarrow as pa
@@ -21,7 +20,7 @@ from ._schema import (
     identifier,
     result_table,
 )
-from .errors import Error, OutcomeUnknownError, RequestError
+from .errors import OutcomeUnknownError, RequestError
 
 READS_ONLY = re.compile(r"[\s(]*(SELECT|SHOW|DESC|DESCRIBE|EXPLAIN)\b", re.IGNORECASE)
 
@@ -30,6 +29,17 @@ def execute(
     http: Transport, statement: str, db: str | None, *, is_idempotent: bool = False, **options: Any
 ) -> pa.Table:
     """Runs a statement. One that writes is repeated only if it cannot have run."""
+    return result_table(_run(http, statement, db, is_idempotent, options))
+
+
+def define(http: Transport, statement: str) -> dict[str, Any]:
+    """Runs a CREATE or ALTER that can be repeated, and returns the response."""
+    return _run(http, statement, None, True, {})
+
+
+def _run(
+    http: Transport, statement: str, db: str | None, is_idempotent: bool, options: dict[str, Any]
+) -> dict[str, Any]:
     target = route("query", "default_cluster", *([db] if db else []), **options)
     body = json.dumps({"stmt": statement}).encode()
 
@@ -43,7 +53,7 @@ def execute(
                 ) from failure.__cause__
             raise
 
-    return result_table(http.retry("run the statement").run(attempt))
+    return dict(http.retry("run the statement").run(attempt))
 
 
 def show_create(http: Transport, name: TableName) -> str:
@@ -62,13 +72,12 @@ def describe(http: Transport, name: TableName, may_be_missing: bool = False) -> 
 
 def create_table(
     http: Transport, name: TableName, columns: Sequence[Column], layout: Layout
-) -> None:
-    """Makes the table and its database, unless they exist."""
+) -> dict[str, Any]:
+    """Makes the table and its database, unless they exist. Returns the response for the table."""
     statement = create_statement(name, columns, layout)
     if _lacks_database(http, name):  # asking first, because the server logs a refused statement
-        create = f"CREATE DATABASE IF NOT EXISTS {identifier(name.db)}"
-        execute(http, create, None, is_idempotent=True)
-    execute(http, statement, None, is_idempotent=True)
+        define(http, f"CREATE DATABASE IF NOT EXISTS {identifier(name.db)}")
+    return define(http, statement)
 
 
 def _lacks_database(http: Transport, name: TableName) -> bool:
@@ -103,22 +112,3 @@ def ensure_table(http: Transport, name: TableName, schema: pa.Schema, key: str) 
         create_table(http, name, columns_of(schema, None), layout)
         table = describe(http, name)  # another client may have been first
     check_layout(http, name, table, layout)
-
-
-@contextlib.contextmanager
-def reporting_new_table(name: TableName, is_new: bool) -> Iterator[None]:
-    """Adds to the error of a load that its new table stays. Dropping the table here could destroy
-    rows that another client has loaded meanwhile."""
-    try:
-        yield
-    except Exception as error:
-        if is_new and not isinstance(error, OutcomeUnknownError):
-            note = (
-                f"this call created table {name}, which stays; to create it with other columns, "
-                f"check that nobody else has loaded it, and run: DROP TABLE {name.sql}"
-            )
-            if isinstance(error, Error):
-                error.args = (f"{error}; {note}",)
-            else:
-                error.add_note(note)
-        raise

@@ -18,6 +18,7 @@ from ._prepare import Preparation
 from ._read import Changes
 from ._scan import Scan
 from ._schema import TableName
+from ._undo import OwnStatements
 from .errors import RequestError
 from .producer import Producer
 from .transaction import Transaction, commit_in_transaction
@@ -133,19 +134,19 @@ class Client:
         """
         name, source = TableName.parse(table), Input(data, has_digest=label is not None)
         load = Load(self._http, name, source, exact, progress, options, shared_keys)
-        preparation = Preparation(create, key, partition_by, evolve, exact, options)
-        with source.closing_on_error():
-            is_new = preparation.run(self._http, load, label)
-            with _sql.reporting_new_table(name, is_new):
-                sends_digest_last = label is not None and not source.knows_digest
-                has_checks = load.keys.refuses or load.check_table or load.omitted.names()
-                if not has_checks and not sends_digest_last:
-                    try:
-                        return load.commit(label)
-                    except RequestError as error:
-                        if LACKS_COLUMN not in str(error) or not source.can_repeat:
-                            raise
-                return commit_in_transaction(self._http, load, label)
+        statements = OwnStatements(self._http)
+        preparation = Preparation(create, key, partition_by, evolve, exact, options, statements)
+        with source.closing_on_error(), statements.undoing_on_error(label):
+            preparation.run(self._http, load, label)
+            sends_digest_last = label is not None and not source.knows_digest
+            has_checks = load.keys.refuses or load.check_table or load.omitted.names()
+            if not has_checks and not sends_digest_last:
+                try:
+                    return load.commit(label)
+                except RequestError as error:
+                    if LACKS_COLUMN not in str(error) or not source.can_repeat:
+                        raise
+            return commit_in_transaction(self._http, load, label)
 
     def transaction(
         self, db: str, *, label: str | None = None, timeout: int = 3600, if_unchanged: bool = False

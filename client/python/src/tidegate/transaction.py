@@ -46,6 +46,7 @@ from ._omitted import COMMIT_ATTEMPTS, check_omitted, kept_changing
 from ._prepare import Preparation
 from ._scan import Scan
 from ._schema import TableName
+from ._undo import OwnStatements
 from .errors import (
     AlreadyCommittedError,
     ConflictError,
@@ -93,6 +94,7 @@ class Transaction:
         self._condition = {"if_version": "precommit"} if if_unchanged else {}
         self._checked_us: int | None = None  # from check_omitted
         self._loads: list[Load] = []
+        self._statements = OwnStatements(http)
         self._sent = 0  # how many of the loads the server's transaction has
         self._must_restart = False
         self._may_have_begun = False
@@ -144,7 +146,7 @@ class Transaction:
         **options: Any,
     ) -> LoadResult:
         """Adds rows for a table of the transaction's database. The arguments are those of
-        `Client.load`. What `create` or `evolve` has changed stays if the transaction aborts.
+        `Client.load`. What `create` or `evolve` has changed is undone if the transaction aborts.
         shared_keys="refuse" applies to all rows that the transaction loads into the table, and is
         checked by the precommit or commit."""
         self._require("load", "open")
@@ -154,11 +156,13 @@ class Transaction:
             kept = sum(load.source.kept_bytes for load in self._loads)
             source = Input(data, keep_bytes=KEPT_BYTES_MAX - kept, has_digest=not self._owns_label)
             load = Load(self._http, name, source, exact, progress, options, shared_keys)
-            preparation = Preparation(create, key, partition_by, evolve, exact, options)
+            preparation = Preparation(
+                create, key, partition_by, evolve, exact, options, self._statements
+            )
             with source.closing_on_error():
-                is_new = not self._is_repeated and preparation.run(self._http, load)
-                with _sql.reporting_new_table(name, is_new):
-                    result = self._add(load)
+                if not self._is_repeated:
+                    preparation.run(self._http, load)
+                result = self._add(load)
             source.detach()
         return result
 
@@ -224,9 +228,10 @@ class Transaction:
         """Discards the rows. The end of the `with` block then does nothing. The timeline shows
         `reason`, such as the check that has failed."""
         self._require("abort", "open", "precommitted", "unknown", "aborted")
-        self._http.retry(f"abort {self.label!r}").run(lambda: self._abort(reason))
+        _, earlier = self._http.retry(f"abort {self.label!r}").run(lambda: self._abort(reason))
         self.state = "aborted"
         self._has_failed = False
+        self._statements.undo(self.label, earlier)
 
     def _name(self, table: str) -> TableName:
         name = TableName.parse(table) if "." in table else TableName(self.db, table)
@@ -423,7 +428,8 @@ class Transaction:
         reason = type(cause).__name__ + (f": {cause}" if is_of_check else "")
         retry = Retry(f"abort {self.label!r}", min(CLEANUP_S, self._http.retry_for))
         try:
-            retry.run(lambda: self._abort(reason))
+            _, earlier = retry.run(lambda: self._abort(reason))
+            self._statements.undo(self.label, earlier)
         except Error as error:
             if self.state == "unknown":
                 return
