@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The names of the fields that the change feed adds to a row. A column with such a name makes the feed of its
- * table fail, and that of its database. So code that names columns after its input must avoid them. */
+/* The names of the fields that the change feed adds to a row. A feed gives a column with such a name
+ * another one; see read_terms.c. */
 #ifndef TG_COMMON_CATALOG_FEED_FIELD_H
 #define TG_COMMON_CATALOG_FEED_FIELD_H
 

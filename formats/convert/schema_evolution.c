@@ -11,7 +11,6 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/catalog/declared_type.h"
-#include "common/catalog/feed_field.h"
 #include "common/catalog/job.h"
 #include "formats/convert/connect_type.h"
 #include "formats/convert/debezium.h"
@@ -121,9 +120,6 @@ const char *schema_evolution_refuse_name(const struct schema_evolution *e, struc
     if (strlen(text) != name.len || schema_check_name(text, NULL) != 0 || is_reserved(e, text))
         return "cannot become a column, because its name is empty or reserved, has over 64 bytes "
                "or has a control character; rename the field at the producer";
-    if (feed_field_find(name) != FEED_FIELD_NONE)
-        return "cannot become a column, because the change feed has a field of that name; rename "
-               "the field at the producer";
     for (uint32_t i = 0; i < e->options->extra_columns.count; i++)
         if (ascii_equal_nocase(name, e->options->extra_columns.names[i]))
             return "has the name of a field of INCLUDE METADATA; give that another name";

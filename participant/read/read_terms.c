@@ -219,6 +219,39 @@ static bool is_metadata_field(const struct read_request *request, const struct r
     return false;
 }
 
+/* Appends underscores to each name that a metadata field has, until no column of the table has it.
+ * The new names follow terms->output in its allocation, after the place of the delete sign. */
+static int rename_clashes(const struct read_request *request, const struct schema *schema,
+                          struct read_terms *terms)
+{
+    const size_t count = terms->output_count;
+    char(*aliases)[NAME_BYTES + 1] = NULL;
+
+    for (size_t i = 0; request->format != RESULT_CSV && i < count; i++) {
+        if (!is_metadata_field(request, terms, terms->output[i].name))
+            continue;
+        if (aliases == NULL) {
+            struct result_column *output =
+                realloc(terms->output, (count + 1) * sizeof *output + count * sizeof *aliases);
+
+            if (output == NULL)
+                return TG_NOMEM;
+            terms->output = output;
+            aliases = (void *)(output + count + 1);
+        }
+        char *alias = aliases[i];
+        size_t len = strlen(terms->output[i].name);
+
+        memcpy(alias, terms->output[i].name, len);
+        do
+            alias[len++] = '_';
+        while (len < NAME_BYTES && schema_find(schema, alias, len) >= 0);
+        alias[len] = '\0';
+        terms->output[i].name = alias;
+    }
+    return 0;
+}
+
 /* Opening a zone can cost a file read, which most gets do without. */
 static int select_zone(const struct read_request *request, const struct msg_read_point_reply *point,
                        struct read_terms *terms, struct tg_errmsg *msg)
@@ -341,13 +374,9 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
         terms->rules = (int)terms->column_count;
         terms->ids[terms->column_count++] = COLUMN_ID_RULES;
     }
-    for (uint32_t i = 0; request->format != RESULT_CSV && i < terms->output_count; i++)
-        if (is_metadata_field(request, terms, terms->output[i].name))
-            return tg_fail(msg, TG_INVALID,
-                           "column '%s' conflicts with a metadata field of this response; "
-                           "use format=csv, or omit the column with columns=",
-                           terms->output[i].name);
-    err = select_partitions(request, &point->partitions, terms, msg);
+    err = rename_clashes(request, schema, terms);
+    if (err == 0)
+        err = select_partitions(request, &point->partitions, terms, msg);
     if (err == 0)
         err = select_keys(request, point, terms, msg);
     /* Feed tokens count rows that do not match too. */

@@ -3,7 +3,6 @@
 with the command."""
 
 import datetime
-import re
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from pathlib import Path
@@ -210,7 +209,7 @@ def test_refused_changes(c, client):
     t = new_table(c, "k INT")
     for columns, options, error in [
         ({f"c{i}": [1] for i in range(101)}, {}, "more than 100 new columns"),
-        ({"_op": ["delete"]}, {}, "the change feed uses the name '_op'"),
+        ({"_op": ["delete"]}, {}, "'_op' can mark deleted rows"),
         ({"x": [1], "X": [2]}, {}, "'x' and 'X' have the same name"),
         ({"x": [1]}, {"columns": "k"}, "evolve excludes"),
     ]:
@@ -273,7 +272,11 @@ def test_records_keep_all_their_fields(client):
             client.load("d.mixed", [{"v": first}, {"v": second}], create=True)
 
 
-@pytest.mark.convention
-def test_fields_of_the_change_feed_are_those_of_the_server():
-    source = (tide.SOURCE / "common/catalog/feed_field.c").read_text()
-    assert re.findall(r'{"(\w+)", FEED_FIELD', source) == tidegate._evolve.FEED_FIELDS
+def test_columns_may_have_the_names_of_the_feed(c, client):
+    client.load("d.versioned", {"k": [1], "_version": [3]}, create=True)
+    client.load("d.versioned", {"k": [2], "_action": ["x"]}, evolve=True)
+    changes = pa.concat_tables(page.rows for page in client.changes("d.versioned"))
+    assert changes.select(["_version", "_version_", "_action_"]).to_pylist() == [
+        {"_version": 1, "_version_": 3, "_action_": None},
+        {"_version": 3, "_version_": None, "_action_": "x"},
+    ]

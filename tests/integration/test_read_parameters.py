@@ -4,6 +4,7 @@
 import datetime
 import itertools
 
+import pyarrow as pa
 import pytest
 
 import tide
@@ -12,18 +13,23 @@ table_numbers = itertools.count()
 
 
 @pytest.fixture(scope="module")
-def table():
-    """Returns a function that creates a one-row table and returns a function to read it."""
+def c():
     with tide.Cluster(1, 1) as c:
         c.sql("CREATE DATABASE d")
+        yield c
 
-        def create(columns, row, headers=None):
-            name = f"t{next(table_numbers)}"
-            c.create_table(name, columns, key="UNIQUE", buckets=2)
-            c.load_ok(name, row.encode(), headers)
-            return lambda route: c.participants[0].get(f"/api/d/{name}/{route}")
 
-        yield create
+@pytest.fixture(scope="module")
+def table(c):
+    """Returns a function that creates a one-row table and returns a function to read it."""
+
+    def create(columns, row, headers=None):
+        name = f"t{next(table_numbers)}"
+        c.create_table(name, columns, key="UNIQUE", buckets=2)
+        c.load_ok(name, row.encode(), headers)
+        return lambda route: c.participants[0].get(f"/api/d/{name}/{route}")
+
+    return create
 
 
 def rows(response):
@@ -131,11 +137,33 @@ def test_invalid_parameters(table):
 )
 def test_column_named_like_metadata(table, name, route):
     read = table(f"k INT, {name} INT", "1\t77")
-    response = read(route)
-    assert response.status == 400 and name in response.text()
+    assert read(route).json()[f"{name}_"] == 77
     assert rows(read(f"{route}&format=csv"))[0].endswith(",1,77")
     assert read(f"{route}&columns=k").json()["k"] == 1
     assert read("_scan").json() == {"k": 1, name: 77}
+
+
+def test_no_name_stops_a_feed(c):
+    names = "_version _time_us _op _action _table _partition _values _omitted _version_".split()
+    c.sql("CREATE DATABASE named")
+    c.sql(f"CREATE TABLE u (k INT, {' INT, '.join(names)} INT) UNIQUE KEY(k)", "named")
+    c.load_ok("u", "\t".join(map(str, range(10))), db="named")
+
+    def feed(route):
+        response = tide.request(c.address(), "GET", f"/api/named/{route}")
+        assert response.status == 200, response.text()
+        return response
+
+    for mode in "log", "cdc", "net":
+        route = f"u/_changes?after=0&mode={mode}"
+        row = feed(route).json()
+        assert (row["_version"], row["_version__"], row["_version_"]) == (1, 1, 9)
+        assert (row["_op_"], row["_table"], row["_partition"]) == (3, 5, 6)
+        header = feed(f"{route}&format=csv_with_names").text().splitlines()[0].split(",")
+        fields = pa.ipc.open_stream(feed(f"{route}&format=arrow").body).schema.names
+        assert len(set(header)) == 13 and len(set(fields)) == 17 and "_values_" in fields
+    row = feed("_changes?after=earliest").json()
+    assert (row["_table"], row["_table_"], row["_time_us_"]) == ("u", 5, 2)
 
 
 def test_quoted_column_with_comma(table):

@@ -20,8 +20,6 @@ ATTEMPTS = 16  # each one that fails has lost to another change
 ADDED_MAX = 100  # columns in one load; more suggest that the input has data in its names
 VALUE_SHOWN_MAX = 60  # characters
 HIDDEN_PREFIX = "__DORIS_"  # of fields that the server interprets, such as the delete sign
-# A column with one of these names would stop the change feed; see common/catalog/feed_field.c.
-FEED_FIELDS = "_version _time_us _op _action _table _partition _values _omitted".split()
 
 # SHOW CREATE TABLE starts a line with each column and clause, and escapes line breaks in strings.
 NAME = r"`((?:[^`\n]|``)+)`"
@@ -128,10 +126,8 @@ def _check_added(name: TableName, added: Sequence[Column]) -> None:
         )
     check_names(f"evolve table {name}", [column.name for column in added])
     for column in added:
-        if folded(column.name) in FEED_FIELDS:
-            raise _failure(
-                name, f"the change feed uses the name {column.name!r}; rename or drop it"
-            )
+        if folded(column.name) == "_op":  # a feed's deleted rows would be stored as rows
+            raise _failure(name, f"{column.name!r} can mark deleted rows; rename or drop it")
 
 
 def _modification(

@@ -107,7 +107,7 @@ export async function versionChanges(view, { db, table }, version) {
   const condition = where && { where, narrow: true };
   const form = { mode: "net", before: true, limit: PAGE_ROWS };
   const params = { ...start, until: version, ...condition, ...form };
-  // The feed refuses to name the columns if one of them is called _op or the like.
+  // The feed renames a column if it is called _op or the like.
   const [{ names }, { rows, truncated, next }] = await Promise.all([
     scan(view.api, { db, table }, { table_id, version, limit: 1 }),
     view.api.rows([db, table, "_changes"], params, CHANGES_MAX),

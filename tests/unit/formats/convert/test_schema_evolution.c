@@ -219,14 +219,6 @@ static void test_names_that_no_column_can_have(void **state)
         "a\\u0000b",
         "__doris_key__",
         "__DORIS_VERSION_COL__",
-        "_version",
-        "_TIME_US",
-        "_op",
-        "_action",
-        "_table",
-        "_partition",
-        "_values",
-        "_omitted",
         "x123456789x123456789x123456789x123456789x123456789x123456789x1234"};
     char message[256];
 
@@ -357,7 +349,7 @@ static void test_events_without_a_schema(void **state)
     CHECK("v INT", BARE_EVENT("'v':1,'a':'x','b':19875,'c':{}"), "a STRING, b JSON, c JSON");
     CHECK("v INT", "{'op':'d','before':{'k':1,'v':1,'a':1}}", "");
     check_bad("v INT", BARE_EVENT("'v':1,'__DORIS_DELETE_SIGN__':1"), "cannot become a column");
-    check_bad("v INT", BARE_EVENT("'v':1,'_version':1"), "the change feed has a field");
+    CHECK("v INT", BARE_EVENT("'v':1,'_version':'x'"), "_version STRING");
     check_bad("v INT", BARE_EVENT("'v':1,'__op':'c'"), "cannot become a column");
     check_bad("v INT", "{'op':'x','after':{'k':1,'v':1,'a':1}}", "is unknown");
 }
