@@ -1299,7 +1299,7 @@ paths:
                 allOf:
                   - $ref: '#/components/schemas/Envelope'
                   - properties:
-                      data: {type: object, properties: {action: {type: string, enum: [drop, restore]}}}
+                      data: {type: object, properties: {action: {type: string, enum: [drop, alter, drop_columns, restore]}}}
         default: {$ref: '#/components/responses/Error'}
 
   /api/{db}/{table}/_replication:
