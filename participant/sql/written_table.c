@@ -12,8 +12,6 @@
 #include "common/base/endian.h"
 #include "common/types/type_widen.h"
 
-static const char BYTE_ORDER_MARK[] = "\xef\xbb\xbf";
-
 /* ---- Keys ---- */
 
 static uint32_t *serials_of(const struct written_table *table)
@@ -167,12 +165,9 @@ static bool reserve(struct buf *buf, size_t bytes)
 
 static bool append(struct txn_batch *batch, const struct txn_rows *rows)
 {
-    const size_t mark = strlen(BYTE_ORDER_MARK);
     const struct auto_span generated = rows->generated;
-    struct slice body = rows->body;
+    const struct slice body = rows->body;
 
-    if (batch->body.len > 0 && body.len >= mark && memcmp(body.data, BYTE_ORDER_MARK, mark) == 0)
-        body = slice_of(body.data + mark, body.len - mark);
     if (!reserve(&batch->body, body.len) ||
         !reserve(&batch->given, (generated.end - generated.first) * sizeof(int64_t)))
         return false;
