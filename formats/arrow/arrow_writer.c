@@ -146,7 +146,9 @@ int arrow_writer_open(const struct result_column *columns, uint32_t count,
 
         node->zone = columns[i].zone;
         node->tree = columns[i].tree;
-        ok = add_node(w, node->tree != NULL ? node->tree : &scalar, columns[i].name, mapping,
+        /* A column of a query may have an empty name, which nanoarrow cannot do without. */
+        ok = ArrowSchemaSetName(w->schema.children[i], "") == 0 &&
+             add_node(w, node->tree != NULL ? node->tree : &scalar, columns[i].name, mapping,
                       w->schema.children[i]) &&
              (node->tree == NULL || packed_column_open(&node->split, node->tree) == 0);
     }
