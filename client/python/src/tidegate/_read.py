@@ -91,6 +91,11 @@ def open_response(http: Transport, target: str) -> Response:
     else:
         path, _, form = target.partition("?")
         response = http.send("POST", path, headers=FORM_HEADERS, body=form.encode(), stream=True)
+    return open_stream(response)
+
+
+def open_stream(response: BaseHTTPResponse) -> Response:
+    """Takes a response in Arrow's format whose body has yet to be read."""
     body = _Body(response)
     reader = pa.ipc.open_stream(pa.PythonFile(body, mode="r"))
     headers = response.headers

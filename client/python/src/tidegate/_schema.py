@@ -38,17 +38,6 @@ REORDERED = "Created by tidegate load, which "
 IN_UTC = "'time_zone' = 'UTC'"
 FIRST_LEVEL = "__index_level_0__"  # pyarrow's column for an index of pandas
 MERGE_ON_WRITE = "'enable_unique_key_merge_on_write' = 'true'"
-RESULT_TYPES = {
-    "BOOLEAN": pa.bool_(),
-    "TINYINT": pa.int8(),
-    "SMALLINT": pa.int16(),
-    "INT": pa.int32(),
-    "BIGINT": pa.int64(),
-    "FLOAT": pa.float32(),
-    "DOUBLE": pa.float64(),
-    "DATE": pa.date32(),
-    "DATETIME": pa.timestamp("us"),
-}
 
 
 class TableName(NamedTuple):
@@ -424,25 +413,3 @@ def _check_fields(struct: pa.StructType, column: str) -> None:
     for field in struct:
         if not 0 < len(field.name.encode()) <= NAME_BYTES_MAX:
             raise TypeError(f"the name of field {field.name!r} in column {column!r} {NAME_RULE}")
-
-
-def result_table(result: dict[str, Any]) -> pa.Table:
-    """Converts the response to a statement. One without rows is described by a single row."""
-    if result["type"] != "result_set":
-        fields = ("affected_rows", "changed_values", "version")
-        return pa.table({name: pa.array([result.get(name)], pa.int64()) for name in fields})
-    meta, rows = result["meta"], result["data"]
-    arrays = [_result_array([row[i] for row in rows], c["type"]) for i, c in enumerate(meta)]
-    return pa.Table.from_arrays(arrays, [column["name"] for column in meta])
-
-
-def _result_array(values: list[Any], column_type: str) -> pa.Array:
-    name, _, arguments = column_type.rstrip(")").partition("(")
-    if name == "VARBINARY":
-        return pa.array([v and bytes.fromhex(v.removeprefix("0x")) for v in values], pa.binary())
-    texts = pa.array([None if value is None else str(value) for value in values], pa.string())
-    if name == "DECIMAL":
-        precision, scale = map(int, arguments.split(","))
-        decimal = pa.decimal128 if precision <= DECIMAL_DIGITS_MAX else pa.decimal256
-        return texts.cast(decimal(precision, scale))
-    return texts.cast(RESULT_TYPES.get(name, pa.string()))

@@ -7,8 +7,10 @@ from collections.abc import Sequence
 from typing import Any
 
 import pyarrow as pa
+from urllib3 import BaseHTTPResponse
 
-from ._http import Transient, Transport, open_envelope, route
+from ._http import Transient, Transport, network_errors, open_envelope, route
+from ._read import open_stream
 from ._schema import (
     Column,
     Layout,
@@ -18,7 +20,6 @@ from ._schema import (
     daily_partitions,
     folded,
     identifier,
-    result_table,
 )
 from .errors import OutcomeUnknownError, RequestError
 
@@ -29,23 +30,25 @@ def execute(
     http: Transport, statement: str, db: str | None, *, is_idempotent: bool = False, **options: Any
 ) -> pa.Table:
     """Runs a statement. One that writes is repeated only if it cannot have run."""
-    return result_table(_run(http, statement, db, is_idempotent, options))
+    result = _run(http, statement, db, is_idempotent, options)
+    return result if isinstance(result, pa.Table) else _as_table(result)
 
 
 def define(http: Transport, statement: str) -> dict[str, Any]:
     """Runs a CREATE or ALTER that can be repeated, and returns the response."""
-    return _run(http, statement, None, True, {})
+    response: dict[str, Any] = _run(http, statement, None, True, {})
+    return response
 
 
 def _run(
     http: Transport, statement: str, db: str | None, is_idempotent: bool, options: dict[str, Any]
-) -> dict[str, Any]:
-    target = route("query", "default_cluster", *([db] if db else []), **options)
+) -> Any:
+    target = route("query", "default_cluster", *([db] if db else []), format="arrow", **options)
     body = json.dumps({"stmt": statement}).encode()
 
     def attempt() -> Any:
         try:
-            return open_envelope(http.send("POST", target, body=body))
+            return _result(http.send("POST", target, body=body, stream=True))
         except Transient as failure:
             if failure.may_have_applied and not (is_idempotent or READS_ONLY.match(statement)):
                 raise OutcomeUnknownError(
@@ -53,7 +56,28 @@ def _run(
                 ) from failure.__cause__
             raise
 
-    return dict(http.retry("run the statement").run(attempt))
+    return http.retry("run the statement").run(attempt)
+
+
+def _result(response: BaseHTTPResponse) -> Any:
+    """Returns the rows of a query as a table, and the data of any other response, which is JSON."""
+    if "arrow" in response.headers.get("Content-Type", ""):
+        schema, batches, _, _ = open_stream(response)
+        return pa.Table.from_batches(list(batches), schema.remove_metadata())
+    with network_errors("the response broke off"):
+        response.read(cache_content=True)
+    return open_envelope(response)
+
+
+def _as_table(result: dict[str, Any]) -> pa.Table:
+    """Converts a listing, which has only texts and numbers, or a status, which becomes one row."""
+    if result["type"] != "result_set":
+        fields = ("affected_rows", "changed_values", "version")
+        return pa.table({name: pa.array([result.get(name)], pa.int64()) for name in fields})
+    types = [pa.int64() if c["type"] == "BIGINT" else pa.string() for c in result["meta"]]
+    arrays = [pa.array([row[i] for row in result["data"]], t) for i, t in enumerate(types)]
+    return pa.Table.from_arrays(arrays, [column["name"] for column in result["meta"]])
+>>>>>>> 1c62fc26 (python: receive the rows of a query as Arrow)
 
 
 def show_create(http: Transport, name: TableName) -> str:
