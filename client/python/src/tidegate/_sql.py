@@ -77,7 +77,6 @@ def _as_table(result: dict[str, Any]) -> pa.Table:
     types = [pa.int64() if c["type"] == "BIGINT" else pa.string() for c in result["meta"]]
     arrays = [pa.array([row[i] for row in result["data"]], t) for i, t in enumerate(types)]
     return pa.Table.from_arrays(arrays, [column["name"] for column in result["meta"]])
->>>>>>> 1c62fc26 (python: receive the rows of a query as Arrow)
 
 
 def show_create(http: Transport, name: TableName) -> str:
