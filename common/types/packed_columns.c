@@ -123,15 +123,14 @@ bool packed_column_fits(const struct packed_column *column)
 
 /* ---- Splitting ---- */
 
-/* Appends `count` adjacent values that are not NULL. */
-static inline int append_fixed(struct vector *to, const void *values, uint32_t count)
+/* Appends `count` adjacent values that are not NULL, and take `bytes` in all. */
+static inline int append_fixed(struct vector *to, const void *values, size_t bytes, uint32_t count)
 {
     const int err = count <= to->capacity - to->rows ? 0 : vector_reserve(to, count, 0);
 
     if (err != 0)
         return err;
     uint8_t *fixed = to->fixed + (size_t)to->rows * to->width;
-    const size_t bytes = (size_t)count * to->width;
 
     if (bytes == sizeof(uint32_t)) /* the usual sizes need no call */
         memcpy(fixed, values, sizeof(uint32_t));
@@ -178,7 +177,9 @@ static int split_dense(struct packed_split *split, struct packed_column *element
     const int err =
         elements->tag == array->dense_tag ? 0 : adopt_tag(split, elements, array->dense_tag, 0);
 
-    return err != 0 ? err : append_fixed(&elements->values, array->bytes.data, array->count);
+    return err != 0
+               ? err
+               : append_fixed(&elements->values, array->bytes.data, array->bytes.len, array->count);
 }
 
 static int split_next(struct packed_split *split, struct packed_column *column, struct slice *rest,
@@ -222,12 +223,12 @@ static int split_next(struct packed_split *split, struct packed_column *column, 
     if (item.tag == PACKED_STRING)
         return vector_append_bytes(&column->values, item.bytes.data, item.bytes.len);
     if (!packed_is_container(item.tag))
-        return append_fixed(&column->values, item.bytes.data, 1);
+        return append_fixed(&column->values, item.bytes.data, item.bytes.len, 1);
     const uint32_t length = item.tag == PACKED_STRUCT ? 1 : item.count;
 
     if (depth == TYPE_DEPTH_MAX || (item.tag == PACKED_STRUCT && item.count != column->child_count))
         return TG_CORRUPT;
-    if ((err = append_fixed(&column->values, &length, 1)) != 0)
+    if ((err = append_fixed(&column->values, &length, sizeof length, 1)) != 0)
         return err;
     if (item.tag == PACKED_STRUCT)
         return split_fields(split, column, is_first, rest, depth + 1);
