@@ -134,6 +134,8 @@ struct expr *expr_for_insert(struct expr_program *p, struct expr *value, struct 
 /* Whether `e` is a number or a time that arithmetic or the clock has made, as opposed to one that was given or
  * copied. Nobody has chosen its last digits, so a column may round them. False for NULL. */
 bool expr_is_computed(const struct expr *e);
+/* The same, except that `e` may also choose a given value, as if() does, if the column keeps all its digits. */
+bool expr_may_round(const struct expr *e, const struct schema_column *column);
 /* Says so of an input, if `is_computed`. Returns `e`, which may be NULL. */
 struct expr *expr_mark_computed(struct expr *e, bool is_computed);
 /* Rounds a computed value to the fraction that `column` keeps, as an EXPR_LOSS_DIGITS. The result may still be

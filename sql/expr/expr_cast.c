@@ -645,8 +645,8 @@ struct expr *expr_round_computed(struct expr_program *p, struct expr *value,
     const struct column_type type = column->type;
     const enum expr_class to = expr_class_of(type);
 
-    if (p->err != 0 || !value->is_computed || type.kind == TYPE_BOOLEAN || to > CLASS_TIME ||
-        (to == CLASS_TIME) != (value->family == CLASS_TIME))
+    if (p->err != 0 || !expr_may_round(value, column) || type.kind == TYPE_BOOLEAN ||
+        to > CLASS_TIME || (to == CLASS_TIME) != (value->family == CLASS_TIME))
         return value;
     const int scale = to == CLASS_REAL ? (int)declared_real_decimals(column) : type.scale;
     /* A number goes through a DECIMAL, because a cast to an integer would truncate it. */

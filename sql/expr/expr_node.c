@@ -3,12 +3,15 @@
  * conditional will discard it; that is safe because faults are values. */
 #include "sql/expr/expr_node.h"
 
+#include <float.h>
 #include <openssl/bn.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/memory_account.h"
+#include "common/catalog/declared_type.h"
 #include "common/types/packed_text.h"
 #include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
@@ -380,7 +383,38 @@ bool expr_is_wide(const struct expr *e)
 
 bool expr_is_computed(const struct expr *e)
 {
-    return e != NULL && e->is_computed;
+    return e != NULL && e->is_computed && e->given_digits == 0;
+}
+
+/* The digits of a fraction that the type keeps. A time of day counts as one. */
+static uint8_t digits_of(struct column_type type)
+{
+    if (type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE)
+        return type.kind == TYPE_FLOAT ? FLT_DIG : DBL_DIG;
+    if (type_is_bytes(type))
+        return UINT8_MAX;
+    return type.kind == TYPE_DATETIME ? type.scale + 1 : type.scale;
+}
+
+/* The most digits that the fraction of a given value of `e` can have. A cast adds none. */
+static uint8_t given_digits(const struct expr *e)
+{
+    if (e->is_computed)
+        return e->given_digits;
+    if (e->is_constant && expr_state_at(e->column, 0) != EXPR_VALUE)
+        return 0;
+    const bool is_cast = e->function != NULL && e->function->names == NULL && e->count > 0;
+
+    return MIN(digits_of(e->type), is_cast ? given_digits(e->args[0]) : UINT8_MAX);
+}
+
+bool expr_may_round(const struct expr *e, const struct schema_column *column)
+{
+    const int declared =
+        expr_class_of(column->type) == CLASS_REAL ? (int)declared_real_decimals(column) : -1;
+
+    return e != NULL && e->is_computed &&
+           e->given_digits <= (declared >= 0 ? declared : digits_of(column->type));
 }
 
 struct expr *expr_mark_computed(struct expr *e, bool is_computed)
@@ -496,8 +530,12 @@ static struct expr *add_call(struct expr_program *p, const struct expr_function 
     /* Later arguments only select, as in round(x, n + 1), unless they can be the result. */
     for (uint32_t i = 0;
          i < count && (i == 0 || function->wide == WIDE_CHOICE || function->wide == WIDE_EXTREME);
-         i++)
+         i++) {
         expr_mark_computed(e, args[i]->is_computed);
+        if (!function->computes)
+            e->given_digits = MAX(e->given_digits, given_digits(args[i]));
+    }
+    e->given_digits = MIN(e->given_digits, digits_of(e->type));
     expr_mark_computed(e, function->computes);
     find_wide(e);
     if (e->is_constant)

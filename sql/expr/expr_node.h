@@ -136,10 +136,12 @@ struct expr {
     uint8_t zones;                        /* see expr_zones */
     enum expr_class family;
     enum expr_layout layout;
-    __int128 min, max;   /* of expr_value.i */
-    bool is_constant;    /* `column` has one row, which stands for all */
-    bool is_condition;   /* from expr_bind_predicate, so only its being true matters */
-    bool is_computed;    /* see expr_is_computed */
+    __int128 min, max; /* of expr_value.i */
+    bool is_constant;  /* `column` has one row, which stands for all */
+    bool is_condition; /* from expr_bind_predicate, so only its being true matters */
+    bool is_computed;  /* in some rows; see expr_is_computed */
+    uint8_t
+        given_digits;    /* with is_computed: of the fractions that were given for the other rows */
     bool is_untyped;     /* the literal NULL */
     bool is_bits;        /* a literal of the kind SQL_LITERAL_BITS */
     bool has_binary;     /* an argument is VARBINARY, so positions count bytes */

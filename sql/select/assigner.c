@@ -226,7 +226,7 @@ static struct assigner_trial trial_of(const struct assigner *a, struct expr *val
     struct expr *text =
         is_exact && type_is_number(type) && type_is_bytes(expr_type(value)) ? value : NULL;
 
-    if (!a->is_exact_by_default || expr_is_computed(value))
+    if (!a->is_exact_by_default || expr_may_round(value, column))
         return (struct assigner_trial){.text = text};
     /* As in an INSERT, a FLOAT stands for the digits that it prints as. */
     struct expr *given = expr_type(value).kind == TYPE_FLOAT && type.kind == TYPE_DECIMAL
