@@ -21,6 +21,7 @@
 #include "common/base/clock.h"
 #include "common/base/doris_status.h"
 #include "common/base/percent.h"
+#include "common/proto/feature.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, PROBE_TIMEOUT_MS = 1000 };
 enum { TARGET_BYTES_MAX = 8000 /* of a read; beyond it, the parameters go into the body */ };
@@ -60,6 +61,7 @@ struct client {
     char *ca_file;
     struct json_doc *doc; /* of the last client_call or client_sql */
     bool no_redirects;
+    bool checks_release; /* until a node has shown that the cluster has this release */
     struct error_mark mark;
     struct buf late_error; /* what has followed the mark */
     char curl_error[CURL_ERROR_SIZE];
@@ -364,6 +366,7 @@ int client_open(const struct client_options *options, struct client **out, struc
                                                    ? options->body_bytes_max
                                                    : CLIENT_BODY_BYTES_MAX,
                              .canceled = options->canceled,
+                             .checks_release = options->checks_release,
                              .no_redirects = options->no_redirects};
     int err = parse_addresses(options->url, has_ca(options), &initial, msg);
 
@@ -616,8 +619,8 @@ static bool append_error_mark(const struct client *client, struct curl_slist **l
     return append_headers(list, line, false);
 }
 
-static int perform(struct client *client, const struct request *request, const char *target,
-                   const char *headers)
+static int exchange(struct client *client, const struct request *request, const char *target,
+                    const char *headers)
 {
     /* A header without a value suppresses the one that libcurl would add. */
     const char *defaults =
@@ -636,6 +639,39 @@ static int perform(struct client *client, const struct request *request, const c
     return err;
 }
 
+/* Asks whether a node is live, and fails if the client needs a later release than the cluster has. Any
+ * other refusal, as by a proxy or for lack of TLS, is left to the request that follows. */
+static int probe(struct client *client, struct tg_errmsg *msg)
+{
+    struct http_reply reply;
+    const struct request request = {.method = "GET", .reply = &reply, .msg = msg};
+    char level[16] = "";
+    int err = exchange(client, &request, "/api/live", NULL);
+
+    if (err == 0 && reply.status == 200 && client->checks_release) {
+        (void)http_reply_header(&reply, "X-Tidegate-Supported-Level", level, sizeof level);
+        if (strtoul(level, NULL, 10) >= FEATURE_LEVEL_MAX)
+            client->checks_release = false;
+        else
+            err = tg_fail(msg, TG_INVALID,
+                          "the cluster at %s has a node of an earlier release than this "
+                          "client's, " TIDEGATE_VERSION
+                          "; upgrade the cluster first, or use a client of its release",
+                          client->request.peer);
+    }
+    http_reply_close(&reply);
+    return err;
+}
+
+static int perform(struct client *client, const struct request *request, const char *target,
+                   const char *headers)
+{
+    *request->reply = (struct http_reply){0};
+    const int err = client->checks_release ? probe(client, request->msg) : 0;
+
+    return err != 0 ? err : exchange(client, request, target, headers);
+}
+
 int client_request(struct client *client, const char *method, const char *target,
                    const char *headers, const void *body, size_t len, struct http_reply *reply,
                    struct tg_errmsg *msg)
@@ -649,14 +685,12 @@ int client_request(struct client *client, const char *method, const char *target
 void client_choose_address(struct client *client)
 {
     const uint64_t timeout_ms = client->timeout_ms;
-    struct http_reply reply = {0};
     struct tg_errmsg ignored; /* the next request reports it */
 
     client->timeout_ms = PROBE_TIMEOUT_MS;
     if (client->address_count > 1)
-        (void)client_request(client, "GET", "/api/live", NULL, NULL, 0, &reply, &ignored);
+        (void)probe(client, &ignored);
     client->timeout_ms = timeout_ms;
-    http_reply_close(&reply);
 }
 
 int client_upload(struct client *client, const char *target, const char *headers,

@@ -36,6 +36,9 @@ struct client_options {
     const char *password;
     uint64_t timeout_ms; /* idle timeout, checked once a second; time in callbacks is excluded */
     bool no_redirects;   /* return a 307 response instead of following it */
+    /* Requests fail with TG_INVALID, and are not sent, while the cluster has an earlier release. Such a
+     * node would ignore the options that it does not know. One probe precedes the first request. */
+    bool checks_release;
     /* CA certificates (PEM) to trust instead of the system's, or NULL or "". Makes https the default
      * scheme. A redirect from https to http is never followed. */
     const char *ca_file;

@@ -58,6 +58,7 @@ int cli_connect(const struct cli_connect *connect, struct client **client)
 
     if (cli_client_options(connect, &options) != CLI_OK)
         return CLI_FAILED;
+    options.checks_release = !connect->accepts_earlier_release;
     if (client_open(&options, client, &msg) != 0)
         return cli_failed(&msg);
     client_choose_address(*client);

@@ -16,6 +16,7 @@ struct cli_connect {
     const char *password_file;
     bool ask_password;
     uint64_t timeout_s;
+    bool accepts_earlier_release; /* the command serves to watch or drive an upgrade */
     const char *ca_file;
     char db_storage[CLI_DB_BYTES]; /* for cli_take_table */
 };
@@ -23,6 +24,11 @@ struct cli_connect {
 #define CLI_CONNECT_INIT          \
     {                             \
         .db = "", .timeout_s = 60 \
+    }
+
+#define CLI_CONNECT_INIT_FOR_UPGRADES                              \
+    {                                                              \
+        .db = "", .timeout_s = 60, .accepts_earlier_release = true \
     }
 
 /* The connection flags, for inclusion in a subcommand's flag table. */

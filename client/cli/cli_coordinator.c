@@ -137,7 +137,7 @@ static int run(struct client *client, const char *verb, const char *id, uint64_t
 
 int cli_coordinator(int argc, char **argv)
 {
-    struct cli_connect connect = CLI_CONNECT_INIT;
+    struct cli_connect connect = CLI_CONNECT_INIT_FOR_UPGRADES;
     const struct cli_flag flags[] = {CLI_CLUSTER_TABLE(connect)};
     const struct cli_usage usage = {
         "tidegate coordinator list | set-address ENTRY | drop ID | transfer [ID]",

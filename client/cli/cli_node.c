@@ -97,7 +97,7 @@ static int run_add(const char *dir, const struct string_list *options)
 
 int cli_node(int argc, char **argv)
 {
-    struct cli_connect connect = CLI_CONNECT_INIT;
+    struct cli_connect connect = CLI_CONNECT_INIT_FOR_UPGRADES;
     struct string_list options = {.count = 0};
     const char *dir = NULL;
     bool as_json = false;

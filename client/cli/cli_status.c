@@ -149,7 +149,7 @@ static int check_ready(struct cli_connect *connect)
 
 int cli_status(int argc, char **argv)
 {
-    struct cli_connect connect = CLI_CONNECT_INIT;
+    struct cli_connect connect = CLI_CONNECT_INIT_FOR_UPGRADES;
     bool json = false, ready = false;
     const struct cli_flag flags[] = {
         {"json", 0, CLI_BOOL, &json, 0, NULL, "print the status as JSON"},

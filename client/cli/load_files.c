@@ -1072,6 +1072,7 @@ int load_files(const struct load_files_options *options, const char *const *path
     struct client_options control = options->client;
 
     control.timeout_ms = MIN(control.timeout_ms, CONTROL_TIMEOUT_MS);
+    control.checks_release = true;
     int err = client_open(&control, &job.destination.client, &job.destination.msg);
 
     if (err == 0) {

@@ -572,6 +572,7 @@ static int connect_and_run(struct command *command)
     struct client_options options;
     struct tg_errmsg msg = {0};
     int rc = cli_client_options(&command->connect, &options);
+    options.checks_release = true;
     if (rc == CLI_OK)
         rc = client_open(&options, &command->client, &msg) == 0 &&
                      client_open(&options, &command->reader, &msg) == 0

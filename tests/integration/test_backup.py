@@ -86,7 +86,7 @@ def proxy(c, intercept, unknown_route=None):
             cut = intercept(f"{self.command} {self.path} {body[:100]}")
             with contextlib.suppress(OSError):
                 self.send_response_only(response.status)
-                for name in ("content-type", "x-tidegate-as-of"):
+                for name in ("content-type", "x-tidegate-as-of", "x-tidegate-supported-level"):
                     self.send_header(name, response.headers.get(name))
                 self.send_header("Content-Length", len(response.body))
                 self.end_headers()
@@ -297,7 +297,7 @@ def test_failures(cluster):
     def lose_first_response(request):
         is_new = request not in seen
         seen.add(request)
-        return is_new and "/_backup" not in request and "SHOW DATABASES" not in request
+        return is_new and not re.search("/api/live|/_backup|SHOW DATABASES", request)
 
     with proxy(c, lose_first_response) as url:
         backup(url, "create", folder, "-D", "d", "--file-mb", 1)

@@ -38,10 +38,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_response(status)
         self.send_header("Content-Length", length)
         self.send_header("Connection", "close")
+        self.send_header("X-Tidegate-Supported-Level", 6)
         self.end_headers()
 
     def do_GET(self):
         """Sends 1100 MiB for a scan, and a truncated response otherwise."""
+        if self.path == "/api/live":
+            return self.respond(0)
         self.respond(1100 * MIB)
         for _ in range(1100 if "_scan" in self.path else 1):
             self.wfile.write(bytes(MIB))
@@ -156,7 +159,7 @@ def test_statement_may_run_for_as_long_as_its_node_is_live(freezes):
     class Node(Handler):
         def do_GET(self):
             probes.append(self.path)
-            if len(probes) == 2:
+            if len(probes) == 3:  # the first one checks the release
                 ended.wait() if freezes else ended.set()
             with contextlib.suppress(OSError):
                 self.respond(0)
@@ -173,5 +176,5 @@ def test_statement_may_run_for_as_long_as_its_node_is_live(freezes):
         result = shell('"$@"', "sql", "--wait=3", f"--url=127.0.0.1:{server.server_port}", "DO 1")
         ended.set()
         server.shutdown()
-    assert probes == ["/api/live"] * 2
+    assert probes == ["/api/live"] * 3
     assert (result.returncode, "no response" in result.stderr) == (freezes, freezes)

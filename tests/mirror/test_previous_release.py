@@ -97,6 +97,7 @@ def test_running_mirror_outlasts_the_upgrade_of_its_cluster(postgres, cluster, m
             m.run("--once")
             child = m.start()
         write_and_compare()
+        assert "upgrade the cluster first" in m.run("--once", status=1)
         for node in c.participants + c.coordinators:
             node.stop()
             node.programs = tide.BIN

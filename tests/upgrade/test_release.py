@@ -14,11 +14,13 @@ from pathlib import Path
 from urllib.parse import quote
 
 import pymysql
+import pytest
 
 import background
 import routine_load
 import test_routine_load_avro as avro
 import tide
+import tidegate
 from change_stream import ChangeStream, create_table
 from export_history import Export
 from features import MODELS, Features
@@ -509,6 +511,46 @@ def test_daily_job_during_the_upgrade(release, cluster, tmp_path):
         assert "Already loaded" in load(program, "t")
         assert "stored the same input" in load(program, "t", "--label", "old")
     assert len(c.scan("t")) == 4
+
+
+def test_clients_are_upgraded_last(release, cluster, tmp_path, monkeypatch):
+    """Until all nodes are upgraded they send nothing, except for the commands that serve an upgrade."""
+    c = cluster(1, 1, tide.WAIT_VISIBLE, programs=release)
+    monkeypatch.setenv("TIDEGATE_URL", c.address())
+    (path := tmp_path / "rows.csv").write_text("k,v,at\n1,a,2026-01-01T00:00:00Z\n2,,\n")
+    commands = [
+        ("load", "d.t", path, "--create", "--key=k"),
+        ("sql", "CREATE DATABASE e"),
+        ("scan", "d.t"),
+        ("backup", "create", "--all", tmp_path / "backup"),
+    ]
+    client = tidegate.connect(c.address())
+
+    for node in c.coordinators + c.participants:
+        for command in commands:
+            assert "upgrade the cluster first" in tide.run("tidegate", *command, status=1)
+        with pytest.raises(tidegate.RequestError, match="upgrade the cluster first"):
+            client.load("d.frames", {"k": [1]}, create=True)
+        assert not {"d", "e"} & {name for (name,) in c.sql("SHOW DATABASES")["data"]}
+        for command in "status", "status --ready", "node list", "coordinator list":
+            assert "upgrade the cluster" not in tide.run("tidegate", *command.split(), status=None)
+        node.stop()
+        node.programs = tide.BIN
+        if node in c.coordinators:
+            node.set_option("hold_feature_level", "true")
+        node.start()
+        c.wait_healthy()
+
+    assert c.leader().metric("tidegate_feature_level") == LEVEL - 1
+    for command in commands:
+        tide.run("tidegate", *command)
+    with pytest.raises(tidegate.RequestError, match="would erase its value"):
+        client.load("d.t", {"k": [1]})
+    txn = client.transaction("d", if_unchanged=True)
+    txn.load("frames", {"k": [1], "at": [NOW]}, create=True, key="k")
+    txn.commit()
+    assert client.read("d.frames").num_rows == 1
+    assert [row[:2] for row in c.scan("t")] == [["1", "a"], ["2", "\\N"]]
 
 
 def test_truncate_of_the_previous_mirror(release, cluster):

@@ -33,6 +33,7 @@ log = logging.getLogger("tidegate")
 log.addFilter(escape_record)
 
 DEFAULT_PORT = 8030
+FEATURE_LEVEL = 6  # that the nodes must support; FEATURE_LEVEL_MAX in common/proto/feature.h
 SCHEMES = (None, "http", "https")
 IDLE_CONNECTIONS = 16  # per coordinator
 PAUSE_S_MAX = 1.0
@@ -114,6 +115,7 @@ class Transport:
             "X-Tidegate-Error-Mark": ERROR_MARK.hex(),
         }
         self._current = random.randrange(len(self.urls))
+        self._knows_release = False
         self._open_pools()
 
     def _open_pools(self) -> None:
@@ -142,6 +144,32 @@ class Transport:
         stream: bool = False,
     ) -> BaseHTTPResponse:
         """Makes one attempt. With `stream`, the caller reads the body if the status is 200."""
+        if not self._knows_release:
+            self._check_release()
+        return self._exchange(method, target, headers, body, stream)
+
+    def _check_release(self) -> None:
+        """A node of an earlier release would ignore the options that it does not know."""
+        try:
+            response = self._exchange("GET", "/api/live", None, None, False)
+        except Transient as failure:
+            failure.may_have_applied = False
+            raise
+        if int(response.headers.get("X-Tidegate-Supported-Level", 0)) < FEATURE_LEVEL:
+            raise RequestError(
+                f"the cluster at {self.urls[self._current]} has a node of an earlier release than "
+                "this client's; upgrade the cluster first, or use a client of its release"
+            )
+        self._knows_release = True
+
+    def _exchange(
+        self,
+        method: str,
+        target: str,
+        headers: Mapping[str, str] | None,
+        body: bytes | Iterable[bytes] | None,
+        stream: bool,
+    ) -> BaseHTTPResponse:
         if self._pid != os.getpid():  # after a fork, the parent still uses the connections
             self._open_pools()
         index = self._current
