@@ -63,7 +63,11 @@ MESSAGE_DECLARE(msg_load_stats_reply, MSG_LOAD_STATS_REPLY_FIELDS);
     F(ADDED(UINT(table_id)), loaded_table) /* 0 if no transaction began */     \
     /* Both are 0 unless the load succeeded. `message` then describes them. */ \
     F(ADDED(UINT(uint64_t)), changed_values)                                   \
-    F(ADDED(UINT(uint64_t)), unknown_fields)
+    F(ADDED(UINT(uint64_t)), unknown_fields)                                   \
+    /* As in load_result, but `file` falls back to that of the load. */        \
+    F(ADDED(CHARS(256)), first_error)                                          \
+    F(ADDED(CHARS(256)), file)                                                 \
+    F(ADDED(BOOL), stopped_early)
 RECORD_DECLARE(load_error, LOAD_ERROR_FIELDS);
 
 /* In any order. */

@@ -20,7 +20,7 @@
 #include "common/base/utf8.h"
 #include "formats/convert/avro_message.h"
 
-enum { NAME_LEN = 33, PATH_BYTES = 4096 };
+enum { NAME_LEN = 33, PATH_BYTES = 4096, POSITION_BYTES = 64 };
 
 struct entry {
     char name[NAME_LEN + 1];
@@ -228,11 +228,120 @@ static struct slice current_message(const struct error_log *log)
     return slice_of(log->frame + FRAME_HEADER_BYTES + header.key_bytes, header.bytes);
 }
 
-static void add(struct error_log *log, const char *reason, struct slice line, bool is_fatal)
+void error_log_begin_file(struct error_log *log, const char *name)
 {
-    char position[64] = "";
+    log->input = name;
+    log->file_first_row = log->batch.first_row + log->batch.rows;
+    log->batch = (struct error_log_batch){.first_row = log->file_first_row};
+}
+
+void error_log_begin_batch(struct error_log *log, const struct field_rows *rows, bool is_numbered)
+{
+    log->frames = log->frame = rows->frames;
+    log->batch =
+        (struct error_log_batch){.is_numbered = is_numbered && !rows->broken,
+                                 .input = rows->input,
+                                 .first_row = log->batch.first_row + log->batch.rows,
+                                 .first_line = log->batch.first_line + log->batch.line_breaks,
+                                 .rows = (uint64_t)rows->rows + rows->bad_count,
+                                 .line_breaks = rows->line_breaks};
+}
+
+/* Every loaded byte of text passes through here. Compilers vectorize the loop of fixed length. */
+uint64_t error_log_count_lines(struct slice text)
+{
+    enum { STRIDE = 128 };
+    uint64_t count = 0;
+    size_t at = 0;
+
+    for (; text.len - at >= STRIDE; at += STRIDE) {
+        uint8_t in_stride = 0;
+
+        for (size_t i = 0; i < STRIDE; i++)
+            in_stride = (uint8_t)(in_stride + (text.data[at + i] == '\n'));
+        count += in_stride;
+    }
+    for (; at < text.len; at++)
+        count += text.data[at] == '\n';
+    return count;
+}
+
+static bool keeps(const struct error_log *log, uint64_t row)
+{
+    if (log->is_probe)
+        return log->rows == 0;
+    return log->rows < ERROR_LOG_ROWS_MAX || row < log->entries[log->rows - 1].row;
+}
+
+bool error_log_wants(const struct error_log *log, uint32_t index)
+{
+    return log->reject != NULL || keeps(log, log->batch.first_row + index);
+}
+
+static void print_number(const struct error_log *log, uint64_t row, struct slice line,
+                         char position[POSITION_BYTES])
+{
+    const struct slice input = log->batch.input;
+    const uintptr_t offset = (uintptr_t)line.data - (uintptr_t)input.data;
+
+    if (offset < input.len) /* a reader may also print a row, or continue an earlier line */
+        snprintf(position, POSITION_BYTES, "line %" PRIu64 ": ",
+                 log->batch.first_line + error_log_count_lines(slice_of(input.data, offset)) + 1);
+    else
+        snprintf(position, POSITION_BYTES, "row %" PRIu64 ": ", row - log->file_first_row + 1);
+}
+
+static void print_entry(const struct error_log *log, const char *position, const char *reason,
+                        struct slice line, struct buf *out)
+{
+    const size_t shown = line.len < ERROR_LOG_LINE_MAX ? line.len : ERROR_LOG_LINE_MAX;
+
+    buf_printf(out, "Reason: %s", position);
+    append_printable(out, slice_str(reason));
+    if (log->input != NULL) {
+        buf_append_str(out, ". src file [");
+        append_printable(out, slice_str(log->input));
+        buf_append_u8(out, ']');
+    }
+    buf_append_str(out, ". src line [");
+    append_printable(out, slice_of(line.data, shown));
+    buf_append_str(out, shown < line.len ? " error log is too long]; \n" : "]; \n");
+}
+
+/* A full log loses its last entry. Without memory, the text is given up but rows are still counted. */
+static void insert_entry(struct error_log *log, uint64_t row, const struct buf *entry)
+{
+    struct buf *text = &log->text;
+    size_t later_bytes = 0;
+
+    if (log->rows == ERROR_LOG_ROWS_MAX && text->err == 0)
+        text->len -= log->entries[log->rows - 1].bytes;
+    log->rows += log->rows < ERROR_LOG_ROWS_MAX;
+    uint32_t at = log->rows - 1;
+    for (; at > 0 && log->entries[at - 1].row > row; at--) {
+        log->entries[at] = log->entries[at - 1];
+        later_bytes += log->entries[at].bytes;
+    }
+    log->entries[at] = (struct error_log_entry){row, entry->len};
+    buf_append(text, entry->data, entry->len);
+    if (entry->err != 0)
+        text->err = entry->err;
+    if (text->err != 0)
+        return;
+    uint8_t *place = text->data + text->len - entry->len - later_bytes;
+    memmove(place + entry->len, place, later_bytes);
+    memcpy(place, entry->data, entry->len);
+}
+
+static void add(struct error_log *log, uint32_t index, const char *reason, struct slice line,
+                bool is_fatal)
+{
+    const uint64_t row = log->batch.first_row + index;
+    char position[POSITION_BYTES] = "";
     struct frame_header header = {0};
 
+    if (log->frames == NULL && log->batch.is_numbered)
+        print_number(log, row, line, position);
     if (log->frames != NULL) {
         header = error_log_find_frame(log, line);
         snprintf(position, sizeof position, FRAME_POSITION_FORMAT, header.partition, header.offset);
@@ -245,41 +354,39 @@ static void add(struct error_log *log, const char *reason, struct slice line, bo
         memcpy(log->frame, &header, sizeof header);
         log->reject(log->reject_data, header, current_message(log), reason);
     }
-    if (is_fatal && log->fatal.text[0] == '\0') {
+    if (is_fatal && (log->fatal.text[0] == '\0' || row < log->fatal_row)) {
         tg_fail(&log->fatal, TG_DATA_QUALITY, "%s%s", position, reason);
+        log->fatal_row = row;
         log->fatal_frame = header;
     }
-    if (log->rows == 0)
+    if (log->rows == 0 || row < log->entries[0].row) {
         snprintf(log->first, sizeof log->first, "%s%s", position, reason);
-    if (!error_log_has_space(log) || log->rows == ERROR_LOG_ROWS_MAX)
-        return;
-    log->rows++;
-    size_t shown = line.len < ERROR_LOG_LINE_MAX ? line.len : ERROR_LOG_LINE_MAX;
-    buf_printf(&log->text, "Reason: %s", position);
-    append_printable(&log->text, slice_str(reason));
-    if (log->input != NULL) {
-        buf_append_str(&log->text, ". src file [");
-        append_printable(&log->text, slice_str(log->input));
-        buf_append_u8(&log->text, ']');
+        snprintf(log->first_input, sizeof log->first_input, "%s",
+                 log->input != NULL ? log->input : "");
     }
-    buf_append_str(&log->text, ". src line [");
-    append_printable(&log->text, slice_of(line.data, shown));
-    buf_append_str(&log->text, shown < line.len ? " error log is too long]; \n" : "]; \n");
+    if (!keeps(log, row))
+        return;
+    struct buf entry = BUF_INIT;
+    print_entry(log, position, reason, line, &entry);
+    insert_entry(log, row, &entry);
+    buf_close(&entry);
 }
 
-void error_log_add(struct error_log *log, const char *reason, struct slice line)
+void error_log_add(struct error_log *log, uint32_t index, const char *reason, struct slice line)
 {
-    add(log, reason, line, log->stops_at_bad_row);
+    add(log, index, reason, line, log->stops_at_bad_row);
 }
 
-void error_log_add_malformed(struct error_log *log, const char *reason, struct slice line)
+void error_log_add_malformed(struct error_log *log, uint32_t index, const char *reason,
+                             struct slice line)
 {
-    add(log, reason, line, log->stops_at_bad_row && log->reject == NULL);
+    add(log, index, reason, line, log->stops_at_bad_row && log->reject == NULL);
 }
 
-void error_log_add_fatal(struct error_log *log, const char *reason, struct slice line)
+void error_log_add_fatal(struct error_log *log, uint32_t index, const char *reason,
+                         struct slice line)
 {
-    add(log, reason, line, true);
+    add(log, index, reason, line, true);
 }
 
 void error_log_fail(struct error_log *log, const char *reason, struct slice line)

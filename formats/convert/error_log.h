@@ -11,6 +11,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/base/random.h"
+#include "formats/text/field_rows.h"
 #include "formats/text/frame.h"
 
 enum {
@@ -40,7 +41,11 @@ int error_logs_read(struct error_logs *logs, const char *name, struct buf *out);
 typedef void error_log_reject(void *data, struct frame_header header, struct slice message,
                               const char *reason);
 
-/* The log of one load, buffered in memory. Best effort: a write failure does not fail the load. */
+/* The log of one load, buffered in memory. Best effort: a write failure does not fail the load.
+ *
+ * Several stages reject the rows of a batch, one after the other, so rows are not added in the order of the
+ * input. The log sorts them by their `index`, which counts all rows of the batch (field_rows_index), and keeps
+ * the earliest. */
 struct error_log {
     struct error_logs *logs; /* NULL to write no file */
     char name[ERROR_LOG_NAME_BYTES];
@@ -50,29 +55,48 @@ struct error_log {
     error_log_reject *reject; /* optional, for framed input */
     void *reject_data;
     bool is_avro; /* the format of the messages */
+    struct error_log_batch {
+        bool is_numbered;
+        struct slice input;             /* as in field_rows */
+        uint64_t first_row, first_line; /* from 0; of the load and of the file */
+        uint64_t rows, line_breaks;
+    } batch;
+    uint64_t file_first_row;
     uint32_t rows;
+    struct error_log_entry {
+        uint64_t row; /* of the load */
+        size_t bytes; /* in `text` */
+    } entries[ERROR_LOG_ROWS_MAX];
     struct buf text;
-    char first[256]; /* the first reason */
-    /* Why the load fails. With stops_at_bad_row, that is the first row that is added. */
+    char first[256];       /* the position and the reason of the first row */
+    char first_input[256]; /* its file, or "" */
+    /* Why the load fails. With stops_at_bad_row, that is the first row. */
     bool stops_at_bad_row;
     struct tg_errmsg fatal;
+    uint64_t fatal_row;
     struct frame_header fatal_frame; /* zeroed without one */
     bool is_probe; /* only tells whether any row is bad, so it is full after one */
 };
 void error_log_init(struct error_log *log, struct error_logs *logs);
-/* Whether another row would be kept. */
-static inline bool error_log_has_space(const struct error_log *log)
-{
-    return log->reject != NULL || log->rows < (log->is_probe ? 1 : ERROR_LOG_ROWS_MAX);
-}
+/* `name` may be NULL, and is borrowed. */
+void error_log_begin_file(struct error_log *log, const char *name);
+/* Call it for every batch, in order. If `is_numbered`, a reason starts with "line N: " or else "row N: ",
+ * counted in the file from 1. A message has its position instead. */
+void error_log_begin_batch(struct error_log *log, const struct field_rows *rows, bool is_numbered);
+/* The number of line feeds. */
+uint64_t error_log_count_lines(struct slice text);
+/* Whether that row of the batch is needed. If not, neither is a later one. */
+bool error_log_wants(const struct error_log *log, uint32_t index);
 /* The header of the message that has this line of the current batch, which must be framed. */
 struct frame_header error_log_find_frame(struct error_log *log, struct slice line);
 /* With framed input, `line` must be part of a message, whose position then precedes the reason. */
-void error_log_add(struct error_log *log, const char *reason, struct slice line);
+void error_log_add(struct error_log *log, uint32_t index, const char *reason, struct slice line);
 /* The same for text that holds no row. With `reject`, it never sets `fatal`. */
-void error_log_add_malformed(struct error_log *log, const char *reason, struct slice line);
+void error_log_add_malformed(struct error_log *log, uint32_t index, const char *reason,
+                             struct slice line);
 /* The same for a row that fails the load whatever stops_at_bad_row says. */
-void error_log_add_fatal(struct error_log *log, const char *reason, struct slice line);
+void error_log_add_fatal(struct error_log *log, uint32_t index, const char *reason,
+                         struct slice line);
 /* Sets `fatal` unless it is set, for a line of framed input that is not bad, but must stop the load. */
 void error_log_fail(struct error_log *log, const char *reason, struct slice line);
 /* Writes the file if there are rows. Returns its name, NULL if there is none. */

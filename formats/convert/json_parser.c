@@ -708,6 +708,7 @@ static int check_signature(struct json_parser *p)
 int json_parser_split(struct json_parser *parser, bool final, struct field_rows *rows)
 {
     struct json_parser *p = parser;
+    const size_t from = p->from;
     int err = 0;
 
     json_rows_clear(p->rows);
@@ -730,6 +731,9 @@ int json_parser_split(struct json_parser *parser, bool final, struct field_rows 
     rows->done = !p->in_array && !json_rows_full(p->rows);
     rows->broken = p->broken;
     rows->frames = p->mode == MESSAGES ? p->data : NULL;
+    if (p->mode == BY_LINE && !p->options->strip_outer_array &&
+        load_separator_has(&p->options->line_delimiter, '\n'))
+        rows->input = slice_of(p->data + from, p->from - from);
     TG_CHECK(p->cut == 0 || p->from == p->cut || !rows->done || p->broken);
     return 0;
 }

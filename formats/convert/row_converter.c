@@ -1009,7 +1009,8 @@ int row_converter_finish(struct row_converter *converter, const struct field_row
 
     if (err < 0)
         return err;
-    c->tally->log->frames = c->tally->log->frame = rows->frames;
+    error_log_begin_batch(c->tally->log, rows,
+                          c->options->sender != SENDER_STATEMENT || c->options->exact != EXACT_OFF);
     const int refused = row_refusals_judge(c, rows);
     const bool any_dropped = c->any_dropped || err > 0 || refused > 0;
 

@@ -29,7 +29,6 @@ struct row_tally {
     struct error_log *log;
     struct conversion_report *report; /* may be NULL */
     uint64_t total;                   /* rows seen */
-    uint64_t before_file;             /* those of them in earlier files */
     uint64_t filtered;                /* rows rejected */
     uint64_t unselected;              /* rows left out by `where` */
     struct load_losses losses;

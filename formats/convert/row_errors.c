@@ -385,22 +385,13 @@ static void print_bad(const struct row_converter *c, uint32_t columns, const str
     }
 }
 
-/* Starts a reason of an exact load with the number of the row in its file, from 1. `index` counts all rows of
- * the batch. A message has its position instead. */
-static void print_number(const struct row_converter *c, const struct field_rows *rows,
-                         uint32_t index, struct buf *out)
-{
-    if (c->options->exact != EXACT_OFF && rows->frames == NULL && !rows->broken)
-        buf_printf(out, "row %" PRIu64 ": ", c->tally->total - c->tally->before_file + index + 1);
-}
-
-static void log_row(struct row_converter *c, struct buf *reason, struct slice line,
+static void log_row(struct row_converter *c, uint32_t index, struct buf *reason, struct slice line,
                     bool is_malformed)
 {
     const char *text = buf_cstr(reason);
 
-    (is_malformed ? error_log_add_malformed
-                  : error_log_add)(c->tally->log, text != NULL ? text : ERROR_LOG_NO_REASON, line);
+    (is_malformed ? error_log_add_malformed : error_log_add)(
+        c->tally->log, index, text != NULL ? text : ERROR_LOG_NO_REASON, line);
     buf_clear(reason);
 }
 
@@ -408,11 +399,7 @@ void row_errors_log_refusal(const struct row_converter *trial, const struct fiel
                             uint32_t row)
 {
     struct buf reason = BUF_INIT, line = BUF_INIT;
-    uint32_t bad_before = 0;
 
-    while (bad_before < rows->bad_count && rows->bad[bad_before].after <= row)
-        bad_before++;
-    print_number(trial, rows, row + bad_before, &reason);
     print_drop(trial, rows, row, &reason);
     if (trial->options->sender == SENDER_STATEMENT)
         buf_append_str(&reason, "; to accept such changes, turn enable_insert_strict off, or set "
@@ -422,7 +409,8 @@ void row_errors_log_refusal(const struct row_converter *trial, const struct fiel
                    load_options_name_setting(trial->options));
     const char *text = buf_cstr(&reason);
 
-    error_log_add_fatal(trial->tally->log, text != NULL ? text : ERROR_LOG_NO_REASON,
+    error_log_add_fatal(trial->tally->log, field_rows_index(rows, row),
+                        text != NULL ? text : ERROR_LOG_NO_REASON,
                         field_rows_line(rows, row, &line));
     buf_close(&line);
     buf_close(&reason);
@@ -432,21 +420,21 @@ void row_errors_log(struct row_converter *c, const struct field_rows *rows, bool
 {
     struct buf reason = BUF_INIT, line = BUF_INIT;
 
-    for (uint32_t i = 0; i < rows->bad_count && error_log_has_space(c->tally->log); i++) {
-        print_number(c, rows, rows->bad[i].after + i, &reason);
+    for (uint32_t i = 0;
+         i < rows->bad_count && error_log_wants(c->tally->log, rows->bad[i].after + i); i++) {
         print_bad(c, rows->columns, &rows->bad[i], &reason);
-        log_row(c, &reason, rows->bad[i].line, rows->bad[i].is_malformed);
+        log_row(c, rows->bad[i].after + i, &reason, rows->bad[i].line, rows->bad[i].is_malformed);
     }
     uint32_t bad_before = 0;
-    for (uint32_t r = 0; any_dropped && r < rows->rows && error_log_has_space(c->tally->log); r++) {
+    for (uint32_t r = 0;
+         any_dropped && r < rows->rows && error_log_wants(c->tally->log, r + bad_before); r++) {
         if (c->dropped[r] == DROP_NONE || c->dropped[r] == DROP_UNSELECTED ||
             c->dropped[r] == DROP_REFUSED)
             continue;
         while (bad_before < rows->bad_count && rows->bad[bad_before].after <= r)
             bad_before++;
-        print_number(c, rows, r + bad_before, &reason);
         print_drop(c, rows, r, &reason);
-        log_row(c, &reason, field_rows_line(rows, r, &line), false);
+        log_row(c, r + bad_before, &reason, field_rows_line(rows, r, &line), false);
     }
     buf_close(&line);
     buf_close(&reason);

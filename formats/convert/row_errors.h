@@ -30,7 +30,7 @@ enum drop {
     DROP_SIGN         /* a delete in a DUPLICATE table */
 };
 
-/* Adds the batch's malformed and dropped rows to the error log, while that has space. */
+/* Adds the batch's malformed and dropped rows to the error log, if that wants them. */
 void row_errors_log(struct row_converter *c, const struct field_rows *rows, bool any_dropped);
 /* Fails the load for a row that a trial has dropped, and names the way out. */
 void row_errors_log_refusal(const struct row_converter *trial, const struct field_rows *rows,

@@ -601,6 +601,7 @@ static bool split_messages(struct csv_splitter *s)
 int csv_splitter_split(struct csv_splitter *splitter, bool final, struct field_rows *rows)
 {
     struct csv_splitter *s = splitter;
+    const size_t from = s->from;
     bool done = true;
 
     s->rows = 0;
@@ -628,6 +629,8 @@ int csv_splitter_split(struct csv_splitter *splitter, bool final, struct field_r
         s->from = s->len;
     TG_CHECK(s->cut == 0 || s->from == s->cut || !done || s->broken);
     export_batch(s, done || s->broken, rows);
+    if (!s->format.framed && load_separator_has(&s->format.line, '\n'))
+        rows->input = slice_of(s->data + from, s->from - from);
     return 0;
 }
 

@@ -101,6 +101,9 @@ struct field_rows {
     const char *unknown_names; /* some of those, separated by commas */
     const struct field_new *new_fields; /* only with row_mapping.evolution; ascending by row */
     uint32_t new_field_count;
+    /* The input that the batch has consumed, if its rows are found by their lines; otherwise zeroed. */
+    struct slice input;
+    uint64_t line_breaks; /* in `input`; set by the reader's caller */
     struct slice header; /* the line of names of csv_with_names, in the batch that has skipped it */
     uint8_t *frames;     /* of framed input: the first of the frames that contain all lines */
     const struct message_summary *summary; /* of this batch of framed JSON; otherwise NULL */
@@ -109,6 +112,16 @@ struct field_rows {
     bool done;   /* no complete row remains in the reader's buffer */
     bool broken; /* the load must fail, with the reason of the last bad row */
 };
+
+/* The position of a row among all rows of the batch, including the bad ones. */
+static inline uint32_t field_rows_index(const struct field_rows *rows, uint32_t row)
+{
+    uint32_t bad_before = 0;
+
+    while (bad_before < rows->bad_count && rows->bad[bad_before].after <= row)
+        bad_before++;
+    return row + bad_before;
+}
 
 /* The source text of a row, for the error log. It may be in `scratch`. */
 static inline struct slice field_rows_line(const struct field_rows *rows, uint32_t row,

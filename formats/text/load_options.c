@@ -14,6 +14,7 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/doris_status.h"
+#include "common/base/percent.h"
 #include "common/base/utf8.h"
 #include "common/catalog/kafka_label.h"
 #include "common/proto/default_exactness.h"
@@ -30,7 +31,8 @@ struct reader {
 /* Whether two attempts of one load may differ in the header. */
 static bool describes_attempt(const char *name)
 {
-    return strcmp(name, "timeout") == 0 || strcmp(name, "comment") == 0;
+    return strcmp(name, "timeout") == 0 || strcmp(name, "comment") == 0 ||
+           strcmp(name, "file_name") == 0;
 }
 
 /* Returns the value of a header, or NULL if it is absent or empty. Adds it to headers_hash. */
@@ -245,6 +247,19 @@ static int read_compression(const struct reader *r)
                    value);
 }
 
+static void read_file_name(const struct reader *r)
+{
+    const char *encoded = header(r, "file_name");
+    struct buf name = BUF_INIT;
+
+    if (encoded == NULL)
+        return;
+    percent_decode(slice_str(encoded), false, &name);
+    name.len = utf8_prefix_len(name.data, name.len, sizeof r->options->file_name - 1);
+    ascii_copy(r->options->file_name, sizeof r->options->file_name, buf_slice(&name));
+    buf_close(&name);
+}
+
 static int read_limits(const struct reader *r)
 {
     struct load_options *o = r->options;
@@ -264,6 +279,7 @@ static int read_limits(const struct reader *r)
                                          "between 0 and 1",
                            ratio);
     }
+    read_file_name(r);
     o->report_conversions = header_bool(r, "report_conversions");
     o->report_shared_keys = header_bool(r, "report_shared_keys");
     o->needs_all_columns = header_bool(r, "all_columns");

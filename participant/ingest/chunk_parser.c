@@ -51,6 +51,7 @@ struct chunk_parser {
     uint32_t lane_count;
     uint64_t chunks;
     bool oversized; /* a lane has exceeded LANE_BYTES_MAX */
+    bool has_ended;
 };
 
 /* ---- Lanes ---- */
@@ -181,6 +182,9 @@ static int parse_batch(void *data)
               : lane->vectors != NULL ? vector_rows_split(lane->vectors, lane->final, &lane->rows)
                                       : json_parser_split(lane->json, lane->final, &lane->rows);
 
+    if (lane->converter.options->sender == SENDER_STATEMENT) /* its user has not seen the text */
+        lane->rows.input = (struct slice){0};
+    lane->rows.line_breaks = err == 0 ? error_log_count_lines(lane->rows.input) : 0;
     lane->excess_key_copy = err == 0 && lane->converter.mapping->extra_count > 0
                                 ? find_excess_key_copy(&lane->rows)
                                 : NULL;
@@ -227,6 +231,7 @@ static int consume_chunk(struct chunk_parser *p, struct lane *lane)
         if (err != 0)
             return err;
         measure(p, lane);
+        p->has_ended = lane->final && lane->rows.done && !lane->rows.broken;
         err = o->consume(o->ctx, &lane->rows, &batch);
         if (err != 0 || lane->rows.done)
             return err;
@@ -333,6 +338,11 @@ int chunk_parser_open(const struct chunk_parser_options *options, struct chunk_p
 
     p->options = *options;
     return open_lane(p, &p->current);
+}
+
+bool chunk_parser_has_ended(const struct chunk_parser *parser)
+{
+    return parser != NULL && parser->has_ended;
 }
 
 bool chunk_parser_is_parallel(const struct chunk_parser *parser)

@@ -49,6 +49,8 @@ int chunk_parser_parse(struct chunk_parser *parser, struct thread_pool *helpers,
 /* Consumes the batches that chunk_parser_parse has left pending, and has that function's errors. */
 int chunk_parser_drain(struct chunk_parser *parser);
 
+/* Whether it has converted the last row of the file. Accepts NULL. */
+bool chunk_parser_has_ended(const struct chunk_parser *parser);
 /* Whether the parser has further buffers for helpers. Accepts NULL. */
 bool chunk_parser_is_parallel(const struct chunk_parser *parser);
 /* Estimates the further bytes that helpers need for the chunks that they have yet to parse. Accepts NULL. */

@@ -130,6 +130,8 @@ struct load_result {
     uint32_t original_load_no;
     char message[TG_ERRMSG_MAX];
     char first_error[256];
+    char file[256];                  /* of that row; "" if it has no name */
+    bool stopped_early;              /* the counts of rows lack the rest of the input */
     struct frame_header fatal_frame; /* as in error_log */
     bool has_fatal_row;              /* the message explains the row at which the load stopped */
     bool lacks_row; /* for a placeholder; later events could make up for that (event_keys.h) */

@@ -569,6 +569,7 @@ static int read_file(struct load_pipeline *pipeline, const struct load_file *fil
         text->accept(text);
     if (err == 0)
         err = read_chunks(pipeline, &reader, text);
+    pipeline->result->stopped_early = err != 0 && !chunk_parser_has_ended(pipeline->parser);
     chunk_parser_close(pipeline->parser);
     pipeline->parser = NULL;
     parquet_source_close(parquet);
@@ -583,12 +584,12 @@ static int read_files(struct load_pipeline *pipeline)
         struct load_file file = {0};
         int err = pipeline->source->next_file(pipeline->source, &file, &pipeline->msg);
 
-        pipeline->log.input = file.name;
-        pipeline->tally.before_file = pipeline->tally.total;
+        error_log_begin_file(&pipeline->log, file.name);
         if (err == 0 && file.body == NULL)
             return 0;
         if (err == 0)
             err = read_file(pipeline, &file);
+        pipeline->result->stopped_early = err != 0; /* other files may follow */
         if (err != 0)
             return tg_wrap(&pipeline->msg, err, "could not load \"%.200s\"", file.name);
     }
@@ -970,6 +971,8 @@ static struct memory_account *open_account(struct load_pipeline *pipeline)
 static int run_stages(struct load_pipeline *pipeline)
 {
     error_log_init(&pipeline->log, pipeline->context->errors);
+    if (pipeline->options->file_name[0] != '\0')
+        error_log_begin_file(&pipeline->log, pipeline->options->file_name);
     pipeline->log.is_probe = pipeline->on_loop; /* a bad row ends the attempt */
     pipeline->log.reject = pipeline->request->reject;
     pipeline->log.reject_data = pipeline->request->data;
@@ -1005,6 +1008,7 @@ static void set_result(struct load_pipeline *pipeline)
 
     snprintf(result->error_file, sizeof result->error_file, "%s", file != NULL ? file : "");
     snprintf(result->first_error, sizeof result->first_error, "%s", pipeline->log.first);
+    snprintf(result->file, sizeof result->file, "%s", pipeline->log.first_input);
     result->fatal_frame = pipeline->log.fatal_frame;
     result->has_fatal_row = pipeline->log.fatal.text[0] != '\0';
     result->lacks_row = pipeline->events.missing != NULL;

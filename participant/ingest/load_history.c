@@ -118,7 +118,8 @@ static void add_error(struct load_history *history, node_id node, uint64_t now_u
                                  .txn = result->txn,
                                  .loaded_table = result->table,
                                  .total_rows = result->total_rows,
-                                 .filtered_rows = result->filtered_rows};
+                                 .filtered_rows = result->filtered_rows,
+                                 .stopped_early = result->stopped_early};
     COPY_TEXT(error->db, request->db);
     COPY_TEXT(error->table, request->table);
     COPY_TEXT(error->label, result->txn != 0 ? result->label : request->options->label);
@@ -126,6 +127,8 @@ static void add_error(struct load_history *history, node_id node, uint64_t now_u
     COPY_TEXT(error->status, load_status_name(result->status));
     COPY_TEXT(error->message, result->message);
     COPY_TEXT(error->error_file, result->error_file);
+    COPY_TEXT(error->first_error, result->first_error);
+    COPY_TEXT(error->file, result->file[0] != '\0' ? result->file : request->options->file_name);
     if (has_stored_changes(result)) {
         struct tg_errmsg changes;
 
@@ -185,7 +188,9 @@ void load_history_add(struct load_history *history, node_id node, uint64_t now_u
         load_interval_merge(interval, &one);
         load_interval_add_latency(interval, result->load_ms);
     }
-    if (failed || result->filtered_rows > 0 || has_stored_changes(result))
+    /* If another load has failed the transaction, that one is listed. */
+    if ((failed && result->cause != CAUSE_LOAD_FAILED) || result->filtered_rows > 0 ||
+        has_stored_changes(result))
         add_error(history, node, now_us, request, result);
 }
 

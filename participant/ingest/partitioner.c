@@ -369,16 +369,17 @@ static void filter(struct partitioner *p, struct row_batch *batch, const struct 
 
         if (p->partitions[row] != NO_PARTITION) {
             p->selected[kept++] = row;
-        } else if (error_log_has_space(p->log)) {
+        } else if (error_log_wants(p->log, row)) {
             buf_clear(&reason);
             buf_append_str(&reason, "no partition for this tuple. tuple=");
             partition_key_print(&p->plan->partitions, &p->plan->schema, key_of(p, batch, row),
                                 &reason);
             if (partition_index_find(&p->kept, buf_slice(&p->key)) != NULL)
                 buf_append_str(&reason, KEPT_REASON);
-            error_log_add(
-                p->log, buf_cstr(&reason) != NULL ? (const char *)reason.data : ERROR_LOG_NO_REASON,
-                field_rows_line(source, row, &line));
+            error_log_add(p->log, field_rows_index(source, row),
+                          buf_cstr(&reason) != NULL ? (const char *)reason.data
+                                                    : ERROR_LOG_NO_REASON,
+                          field_rows_line(source, row, &line));
         }
     }
     batch->selected = p->selected;

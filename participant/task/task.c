@@ -305,7 +305,7 @@ static void log_failure(struct task *task)
     struct error_log log;
 
     error_log_init(&log, task->loads->errors);
-    error_log_add(&log, task->reply.error, slice_str(""));
+    error_log_add(&log, 0, task->reply.error, slice_str(""));
     const char *file = error_log_finish(&log);
     if (file != NULL)
         set_error_url(task, file);

@@ -203,6 +203,26 @@ def test_a_version_says_what_it_did(c, console, tmp_path):
     expect(page.get_by_role("alert")).to_have_count(0)
 
 
+def test_bad_rows_by_file_and_line(c, console, tmp_path):
+    (tmp_path / "a.csv").write_text("k,v\n1,a\n")
+    (tmp_path / "b.csv").write_text('k,v\n2,"b\nb"\nx,c\n3,d,extra\n')
+    files = tmp_path / "a.csv", tmp_path / "b.csv"
+    tide.run("tidegate", "load", "d.t", *files, "-l", "two", "--url", c.address(), status=1)
+    rows = "".join(f"{k}\tv\n" for k in range(200_000))
+    c.load("t", f"1\ta\nx\tb\n{rows}", {"label": "long", "exact": "true"})
+    page = console(c, "#/failed-loads")
+    expect(page.locator("td a")).to_contain_text(["long", "two"])
+    expect(page.locator("body")).not_to_contain_text("(none)")
+    page.get_by_role("row").filter(has_text="b.csv").get_by_role("link").click()
+    expect(page.get_by_role("alert")).to_contain_text(re.compile(r"b\.csv: line 4: column\(k\)"))
+    expect(page.locator("[data-title=Position]")).to_have_text(["line 4", "line 5"])
+    expect(page.locator("[data-title=File]")).to_have_text([str(files[1])] * 2)
+    sees(page, " of 3")
+    page.go_back()
+    click(page, "long")
+    sees(page, re.compile("1 in the first [0-9,]+ rows. Reading stopped early"))
+
+
 def test_late_error_and_a_typed_statement(c, console):
     c.load_ok("t", "".join(f"{k}\t{'v' * 40}\n" for k in range(60_000)))
     page = console(c, "#/sql")

@@ -101,7 +101,8 @@ def test_no_value_is_changed(c, case):
     for body, headers in bodies(good, bad):
         for mode in EXACT, ROUNDING:
             message = refusal(c, table, body, headers | mode)
-            assert "row 2: column(v) cannot hold the value exactly" in message
+            unit = "row" if headers == ARROW else "line"
+            assert f"{unit} 2: column(v) cannot hold the value exactly" in message
             assert detail in message and "give the column a type" in message
             assert "allow_rounding" not in message
     assert c.scan(table) == []
@@ -116,7 +117,7 @@ def test_rounding_alone_can_be_allowed(c, case):
     table = create(c, f"v {kind}", key="UNIQUE")
     for body, headers in bodies(good, value):
         message = refusal(c, table, body, headers | EXACT)
-        assert "row 2: column(v)" in message and "allow_rounding" in message
+        assert " 2: column(v)" in message and "allow_rounding" in message
         assert c.load_ok(table, body, headers | ROUNDING)["NumberChangedValues"] == 1
         assert stored in c.read(table)[1]
 
@@ -160,7 +161,7 @@ def test_no_field_is_dropped(c):
         message = refusal(c, table, body, headers | ROUNDING)
         assert "no column takes the field 'coupon'; add the column" in message
         c.load_ok(table, body, headers | EXACT | {"ignore_unknown_fields": "true"})
-    assert "row 100: " in refusal(c, table, objects, JSON | EXACT)
+    assert "line 100: " in refusal(c, table, objects, JSON | EXACT)
     assert "extra paths" in refusal(
         c, table, objects, JSON | EXACT | {"jsonpaths": '["$.k","$.v","$.coupon"]'}
     )
@@ -217,12 +218,12 @@ def test_expressions(c):
 def test_bad_rows_are_numbered_and_skipped_only_on_request(c):
     table = create(c, "v INT")
     body = "1\t\n" * 100000 + "2\n" + "3\t2.75\n" + "4\n" + "5\t5\n"
-    assert "row 100001: Column count" in refusal(c, table, body, EXACT)
+    assert "line 100001: Column count" in refusal(c, table, body, EXACT)
     response = c.load_ok(table, body, EXACT | {"max_filter_ratio": "0.1"})
     assert (response["NumberFilteredRows"], response["NumberChangedValues"]) == (3, 0)
     path = "/api/" + response["ErrorURL"].split("/api/")[1]
     log = tide.request(c.address(), "GET", path).text()
-    assert "row 100002: column(v)" in log and "row 100003: Column count" in log
+    assert "line 100002: column(v)" in log and "line 100003: Column count" in log
 
 
 def test_null_markers(c):
@@ -239,9 +240,9 @@ def test_header_and_parameter(c):
     for value in "yes", "":
         assert "exact" in refusal(c, table, "1\t1", {"exact": value})
     assert "Exact" not in c.load_ok(table, "1\t1.5", {"exact": "false"})
-    assert "row 1" in refusal(c, table, "1\t1.5", EXACT | {"group_commit": "async_mode"})
+    assert "line 1" in refusal(c, table, "1\t1.5", EXACT | {"group_commit": "async_mode"})
     response = tide.request(c.address(), "POST", f"/api/d/{table}/_load?exact=true", "1\t1.5")
-    assert response.status in (400, 422) and "row 1: column(v)" in response.text()
+    assert response.status in (400, 422) and "line 1: column(v)" in response.text()
 
 
 # ---- The table property ----
@@ -252,13 +253,13 @@ def test_no_header_relaxes_the_property(c):
     assert '"exact" = "true"' in c.sql(f"SHOW CREATE TABLE {table}", "d")["data"][0][1]
     for headers in {}, {"exact": "false"}, ROUNDING, {"max_filter_ratio": "1"}:
         assert "the table's property" in refusal(c, table, "1\t1\n2\t1.25", headers)
-    assert "row 1" in refusal(c, table, "1\tn/a", {"null_markers": "n/a", "strict_mode": "false"})
+    assert "line 1" in refusal(c, table, "1\tn/a", {"null_markers": "n/a", "strict_mode": "false"})
     headers = JSON | {"ignore_unknown_fields": "true"}
     assert "has the property exact" in refusal(c, table, lines({"k": 1, "x": 1}), headers)
     assert c.load_ok(table, "1\t1.5\n2\t")["Exact"] == "true"
 
     c.sql(f"ALTER TABLE {table} SET ('exact' = 'allow_rounding')", "d")
-    assert "row 1" in refusal(c, table, "1\t1.25", EXACT)
+    assert "line 1" in refusal(c, table, "1\t1.25", EXACT)
     c.load_ok(table, "1\t1.25")
     c.sql(f"ALTER TABLE {table} SET ('exact' = 'false')", "d")
     c.load_ok(table, "1\tx")
@@ -303,9 +304,9 @@ def test_property_binds_open_loads_and_outlasts_a_restore(c):
     with c.open_load(table) as finish:
         c.sql(f"ALTER TABLE {table} SET ('exact' = 'true')", "d")
         assert "before the property exact was set" in finish(b"1\t1.5\n").text()
-    assert "row 1" in refusal(c, table, "1\t1.5")
+    assert "line 1" in refusal(c, table, "1\t1.5")
     c.sql(f"RESTORE TABLE {table} TO VERSION 1", "d")
-    assert "row 1" in refusal(c, table, "1\t1.5")
+    assert "line 1" in refusal(c, table, "1\t1.5")
 
 
 @pytest.mark.parametrize("exact", ["true", "allow_rounding"])
@@ -367,7 +368,7 @@ def test_property_binds_broker_load(c):
             "PROPERTIES ('max_filter_ratio' = '1')"
         )
         row = wait_load(c, "broker", "CANCELLED")
-    assert "row 2: column(v)" in row["ErrorMsg"]
+    assert "line 2: column(v)" in row["ErrorMsg"]
     assert c.scan(table) == []
 
 
@@ -407,7 +408,7 @@ def test_backup_of_an_exact_table_is_restored(cluster):
     c.sql("DROP DATABASE d FORCE")
     tide.run("tidegate", "backup", "restore", "--url", c.address(), "--db", "d", folder)
     assert [c.read("u"), c.scan("keyless")] == before
-    assert "row 1" in refusal(c, "keyless", "x")
+    assert "line 1" in refusal(c, "keyless", "x")
 
 
 # ---- tidegate load ----
@@ -422,7 +423,7 @@ def test_command_loses_no_value_unless_asked(c, tmp_path):
 
     load(b'{"id":1,"amount":10,"rate":0.5}', "--create")
     output = load(b'{"id":2,"amount":9.99,"rate":0.5}', status=1)
-    assert "row 1: column(amount)" in output and "--evolve" in output and "--lenient" in output
+    assert "line 1: column(amount)" in output and "--evolve" in output and "--lenient" in output
     load(b'{"id":2,"amount":9.99,"rate":0.5}', "--allow-rounding", status=1)
     assert "--allow-rounding" in load(b'{"id":3,"amount":9,"rate":0.04}', status=1)
     extra = stream({"id": [5], "coupon": ["a"]})

@@ -31,7 +31,7 @@ def test_no_value_is_changed(c, case):
         for ratio in {}, ANY_RATIO:
             response = c.load(table, body, headers | ratio)
             assert (response["Status"], response["NumberFilteredRows"]) == ("Fail", 0)
-            assert "row 2: column(v) cannot hold the value exactly" in response["Message"]
+            assert " 2: column(v) cannot hold the value exactly" in response["Message"]
             assert WAY_OUT in response["Message"]
     assert c.scan(table) == []
     for body, headers in bodies(good, good):
@@ -49,7 +49,7 @@ def test_no_value_is_changed(c, case):
         ("INT", "1\tx", {"columns": "k, s, v = s + 1"}, "could not compute column(v)"),
         ("INT", "1\tx", {"where": "v > 0"}, "src value is x"),
         ("STRING", "1\tx", {"where": "cast(v AS INT) > 0"}, "could not evaluate where"),
-        ("INT", '{"k":1,"V":2}', JSON, "row 1: no column takes the field 'V'"),
+        ("INT", '{"k":1,"V":2}', JSON, "line 1: no column takes the field 'V'"),
         ("INT", '{"k":1,"v":2,"v":3}', JSON, "the key `v` more than once"),
         ("INT", '{"k":1,"__DORIS_DELETE_SIGN__":"1"}', JSON, "no column takes the field"),
         ("JSON", '{"k":1,"v":"12"}', JSON, "would parse the JSON text"),
@@ -75,7 +75,7 @@ def test_refusal_names_the_declared_type_of_a_time(c):
 def test_refusal_after_a_full_error_log(c):
     table = create(c, "v INT")
     body = "1\n" * 200_000 + "2\t2.5\n" + "3\t3\n" * 200_000
-    assert "row 200001: column(v)" in refusal(c, table, body, ANY_RATIO)
+    assert "line 200001: column(v)" in refusal(c, table, body, ANY_RATIO)
 
 
 @pytest.mark.parametrize(

@@ -260,6 +260,11 @@ static void print_errors(const struct history_call *call, struct json_writer *ou
         json_member_uint(out, "filtered_rows", error->filtered_rows);
         json_member_uint(out, "changed_values", error->changed_values);
         json_member_uint(out, "unknown_fields", error->unknown_fields);
+        json_member_bool(out, "stopped_early", error->stopped_early);
+        if (error->first_error[0] != '\0')
+            json_member_str(out, "first_error", error->first_error);
+        if (error->file[0] != '\0')
+            json_member_str(out, "file", error->file);
         if (error->error_file[0] != '\0')
             json_member_str(out, "error_file", error->error_file);
         json_writer_object_end(out);

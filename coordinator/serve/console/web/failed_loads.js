@@ -33,8 +33,14 @@ function explanation(load) {
   );
 }
 
-function badRowCount({ filtered_rows: bad, total_rows: total, stopped_early }) {
-  if (!stopped_early) return `${count(bad)} of ${count(total)}`;
+/** A value that would be changed fails its load at once, and does not count as filtered. */
+const knownBadRows = (load) => load.filtered_rows || (load.first_error ? 1 : 0);
+const mayHaveMore = (load) => load.stopped_early || knownBadRows(load) > load.filtered_rows;
+
+function badRowCount(load) {
+  const [bad, total] = [knownBadRows(load), load.total_rows];
+  const bound = mayHaveMore(load) ? "At least " : "";
+  if (!load.stopped_early) return `${bound}${count(bad)} of ${count(total)}`;
   return `${count(bad)} in the first ${plural(total, "row")}. Reading stopped early, so there may be more.`;
 }
 
@@ -47,7 +53,7 @@ const COLUMNS = [
   ["User", (load) => load.user],
   ["Outcome", outcome],
   ["Message", explanation, "wrap"],
-  ["Bad rows", (load) => count(load.filtered_rows) + (load.stopped_early ? "+" : ""), "number"],
+  ["Bad rows", (load) => count(knownBadRows(load)) + (mayHaveMore(load) ? "+" : ""), "number"],
 ];
 
 /** An entry of an error log. */
@@ -59,11 +65,11 @@ export async function badRowsNotice(api, { db, table }, txn) {
   const { loads } = await api.call(["_load_errors"], { db, table, txn });
   return loads
     .filter((load) => load.error_file)
-    .map((load) => notice("warn", loadLink(load, `Show ${plural(load.filtered_rows, "bad row")}`)));
+    .map((load) => notice("warn", loadLink(load, `Show ${plural(knownBadRows(load), "bad row")}`)));
 }
 
 async function badRows(api, load) {
-  if (load.filtered_rows === 0) {
+  if (load.filtered_rows === 0 && !load.error_file) {
     const hint = succeeded(load)
       ? "To refuse such loads, give the table the property exact."
       : "The load failed for another reason.";

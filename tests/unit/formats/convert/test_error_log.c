@@ -42,7 +42,7 @@ static void write_one(struct fixture *f, char name[ERROR_LOG_NAME_BYTES])
 {
     struct error_log log;
     error_log_init(&log, f->logs);
-    error_log_add(&log, "bad", slice_str("1,x"));
+    error_log_add(&log, 0, "bad", slice_str("1,x"));
     strcpy(name, error_log_finish(&log));
     error_log_close(&log);
 }
@@ -76,8 +76,8 @@ static void test_probe_keeps_one_row(void **state)
 
     error_log_init(&log, f->logs);
     log.is_probe = true;
-    for (int i = 0; i < 2; i++)
-        error_log_add(&log, "bad", slice_str("r"));
+    for (uint32_t i = 0; i < 2; i++)
+        error_log_add(&log, i, "bad", slice_str("r"));
     assert_int_equal(log.rows, 1);
     error_log_close(&log);
 }
@@ -91,8 +91,8 @@ static void test_size_limits(void **state)
 
     memset(line, 'x', ERROR_LOG_LINE_MAX + 9);
     error_log_init(&log, f->logs);
-    for (int i = 0; i < 100; i++)
-        error_log_add(&log, "bad", i == 0 ? slice_str(line) : slice_str("r"));
+    for (uint32_t i = 0; i < 100; i++)
+        error_log_add(&log, i, "bad", i == 0 ? slice_str(line) : slice_str("r"));
     assert_int_equal(log.rows, ERROR_LOG_ROWS_MAX);
     assert_int_equal(error_logs_read(f->logs, error_log_finish(&log), &text), 0);
     assert_true(text.len < 2 * ERROR_LOG_LINE_MAX);

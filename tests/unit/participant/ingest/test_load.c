@@ -220,10 +220,11 @@ static void test_bad_row_is_counted_and_logged(void **state)
         buf_append_str(&body, "1\n");
     assert_int_equal(load(&f, "", buf_cstr(&body)), LOAD_FAIL);
     check_counts(&f, 300001, 0, 1);
-    check_errors(&f, "Reason: column(k) values is null while columns is not nullable. src line "
-                     "[x]; \n");
+    check_errors(&f,
+                 "Reason: line 1: column(k) values is null while columns is not nullable. src line "
+                 "[x]; \n");
     assert_string_equal(f.result.first_error,
-                        "column(k) values is null while columns is not nullable");
+                        "line 1: column(k) values is null while columns is not nullable");
     assert_int_equal(f.world.fails, 1);
     buf_close(&body);
     teardown(&f);
@@ -291,7 +292,7 @@ static void test_json_without_matching_keys(void **state)
                      LOAD_SUCCESS);
     check_counts(&f, 3, 2, 1);
     check_rows(&f, "1|1.5\n2|\\N\n");
-    check_errors(&f, "Reason: There is no column matching jsonpaths in the json file, "
+    check_errors(&f, "Reason: row 3: There is no column matching jsonpaths in the json file, "
                      "columns:[k, v, ], please check columns and "
                      "jsonpaths:[\"$.k\",\"$.v\"]. src line [{\"z\":null}]; \n");
     teardown(&f);
