@@ -109,6 +109,7 @@ paths:
           in: header
           description: Lists the changed values by column in the response
           schema: {type: boolean}
+        - {name: file_name, in: header, description: Percent-encoded; names the input in reports of bad rows, schema: {type: string}}
         - {name: report_shared_keys, in: header, description: Adds NumberMergedRows and SharedKey to the response, schema: {type: boolean}}
         - {name: all_columns, in: header, description: Refuses Arrow or Parquet input that lacks a column of a UNIQUE table, schema: {type: boolean}}
         - {name: replayable, in: header, description: With txn_id; the load does not count among the other_loads of an abort, schema: {type: boolean}}
@@ -726,6 +727,7 @@ paths:
         - $ref: '#/components/parameters/db'
         - $ref: '#/components/parameters/table'
         - {name: mode, in: query, schema: {type: string, enum: [log, cdc, net, keys]}}
+        - {name: narrow, in: query, description: Whether `where` keeps a change as it is if its old or new row matches, schema: {type: boolean}}
         - $ref: '#/components/parameters/after'
         - $ref: '#/components/parameters/until'
         - $ref: '#/components/parameters/token'
@@ -3156,6 +3158,7 @@ components:
         completed: {type: [string, 'null']}
         version: {type: [integer, 'null'], format: int64}
         lost: {type: boolean}
+        undone: {type: string, enum: [reverted, restored]}
         rows: {type: integer, format: int64}
         bytes: {type: integer, format: int64, description: On one replica}
         input_bytes: {type: integer, format: int64}
@@ -3182,6 +3185,7 @@ components:
         table: {type: string}
         version: {type: [integer, 'null'], format: int64}
         lost: {type: boolean}
+        undone: {type: string, enum: [reverted, restored]}
         rows: {type: integer, format: int64}
         bytes: {type: integer, format: int64, description: On one replica}
         input_bytes: {type: integer, format: int64}
@@ -3422,6 +3426,9 @@ components:
         message: {type: string}
         total_rows: {type: integer, format: int64}
         filtered_rows: {type: integer, format: int64}
+        stopped_early: {type: boolean, description: The counts lack the rest of the input}
+        first_error: {type: string, description: The position and reason of the first bad row}
+        file: {type: string, description: Of that row or of the load}
         error_file: {type: string, description: For _load_error_log}
         changed_values: {type: integer, format: int64, description: 0 unless the load succeeded}
         unknown_fields: {type: integer, format: int64, description: Ignored values; 0 unless the load succeeded}
