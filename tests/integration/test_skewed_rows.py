@@ -122,6 +122,18 @@ def test_merge_of_many_tablets(cluster, participants):
 
 
 @pytest.mark.long
+def test_nested_text_that_grows_when_it_is_packed(cluster):
+    """Below feature level 6 a load stores text, as 0.5.0 does. A read makes these values eight times as large."""
+    c = cluster(1, 1, ["hold_feature_level=true"], participant=["memory_bytes=64m"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, v ARRAY<DECIMAL(20,0)>", "UNIQUE", buckets=4)
+    ones = ",".join("1" * 500)
+    for first in range(0, 6000, 1000):
+        c.load_ok("t", "".join(f"{k}\t[{ones}]\n" for k in range(first, first + 1000)))
+    assert sum(ones.encode() in line for line in lines_of(c, "_scan?order=key")) == 6000
+
+
+@pytest.mark.long
 def test_partial_updates_cannot_build_an_unreadable_row(cluster):
     c = start(cluster, "64m")
     names = [f"c{i}" for i in range(32)]

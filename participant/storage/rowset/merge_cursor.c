@@ -241,22 +241,44 @@ static int fill(struct merge_cursor *c, struct run_cursor *run, const struct bat
     return err;
 }
 
+/* How much a stored nested value can grow when the batch is reshaped, which packs text. */
+static unsigned growth_of(struct slice stored)
+{
+    return stored.len > 0 && !packed_is_value(stored) ? PACKED_GROWTH_MAX : 1;
+}
+
+/* The greatest growth among `count` filled rows of a run, from the current one on. */
+static unsigned growth_of_rows(const struct merge_cursor *c, const struct run_cursor *r,
+                               uint32_t count)
+{
+    unsigned growth = 1;
+
+    for (uint32_t i = 0; i < c->reshaped_count; i++) {
+        const uint32_t column = c->wanted[c->reshaped[i].output];
+
+        for (uint32_t row = r->row; growth == 1 && row < r->row + count; row++)
+            growth = growth_of(vector_bytes(&r->vectors[column], run_cursor_at(r, column, row)));
+    }
+    return growth;
+}
+
 /* Selects up to `count` rows of a run, but at least one, and advances past them. The batch is not full. */
 static int take(struct merge_cursor *c, uint32_t run, uint32_t count, const struct batch *batch)
 {
     struct run_cursor *r = &c->runs[run];
-    const uint64_t space = c->batch_bytes_max - c->batch_bytes;
     int err = fill(c, r, batch);
 
     if (err != 0)
         return err;
     count = MIN(count, r->rows - r->row);
+    const unsigned growth = growth_of_rows(c, r, count);
+    const uint64_t space = (c->batch_bytes_max - c->batch_bytes) / growth;
     uint64_t bytes = run_cursor_bytes(r, count);
     if (bytes > space) {
         count = run_cursor_fitting(r, count, space) + 1;
         bytes = run_cursor_bytes(r, count);
     }
-    c->batch_bytes += bytes;
+    c->batch_bytes += bytes * growth;
     err = add_span(c, run, r->row, count);
     r->row += count;
     *batch->rows += count;
@@ -656,9 +678,10 @@ static int take_image(struct merge_cursor *c, const struct batch *batch)
 
     for (uint32_t i = 0; i < c->options.column_count && err == 0; i++) {
         const struct vector *value = &c->image.values[c->wanted[i]];
+        const unsigned growth = type_is_nested(value->type) ? growth_of(vector_bytes(value, 0)) : 1;
 
         err = vector_append_row(&batch->out[i], value, 0);
-        c->batch_bytes += value->width + value->bytes_len;
+        c->batch_bytes += value->width + value->bytes_len * growth;
     }
     if (err == 0 && batch->versions != NULL)
         err = vector_append_fixed(batch->versions, &c->image_version);

@@ -27,7 +27,7 @@ struct merge_sum {
     struct vector values;
 };
 
-/* An output column whose stored values may have an earlier nested type. */
+/* A nested output column. Its stored values may be text, or have an earlier type. */
 struct merge_reshaped {
     uint32_t output; /* index among the output columns */
     const struct schema_column *column;
