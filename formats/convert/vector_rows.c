@@ -16,6 +16,7 @@
 #include "common/base/endian.h"
 #include "common/base/memory_account.h"
 #include "common/base/utf8.h"
+#include "common/types/packed.h"
 #include "common/types/packed_columns.h"
 #include "common/types/packed_text.h"
 #include "common/types/type_binary.h"
@@ -87,6 +88,14 @@ static uint8_t *write_strings(const struct vector *shared, uint32_t begin, uint3
     return to;
 }
 
+/* With a separator after each value. */
+static size_t least_text_bytes(const struct vector *v, uint32_t begin, uint32_t rows)
+{
+    const size_t growth = type_is_nested(v->type) ? PACKED_GROWTH_MAX : 1;
+
+    return rows + (v->width > 0 ? rows : bytes_of_rows(v, begin, rows).len / growth);
+}
+
 uint32_t vector_rows_write(const struct vector *columns, uint32_t column_count, uint32_t begin,
                            uint32_t end, struct buf *body, size_t *text_bytes)
 {
@@ -114,7 +123,7 @@ uint32_t vector_rows_write(const struct vector *columns, uint32_t column_count, 
         for (uint32_t i = 0; v->has_nulls && i < rows; i++)
             *to++ = v->nulls[begin + i] != 0;
         to = (v->width > 0 ? write_fixed : write_strings)(v, begin, rows, to);
-        *text_bytes += rows + (v->width > 0 ? rows : bytes_of_rows(v, begin, rows).len);
+        *text_bytes += least_text_bytes(v, begin, rows);
     }
     store_u32le(piece, (uint32_t)(to - piece));
     store_u16le(piece + sizeof(uint32_t), (uint16_t)rows);

@@ -79,6 +79,18 @@ def large_insert(last="(0, 'x')"):
     return "INSERT INTO u VALUES " + "(7, repeat('x', 60000)), " * 80 + last
 
 
+def test_nested_values_count_as_their_text(d):
+    """A table can be read after a statement with up to 1 MiB of rows. These take 2.4 MB when packed."""
+    d.c.create_table("arrays", "k INT NOT NULL, v ARRAY<BIGINT>", "UNIQUE", db=d.name)
+    ones = ",".join("1" * 1000)
+    d.c.load_ok("arrays", "".join(f"{k}\t[{ones}]\n" for k in range(301)), db=d.name)
+    s = d.session()
+    s("INSERT INTO arrays SELECT k + 1000, v FROM arrays WHERE k > 0")
+    assert [size for (size,) in s("SELECT size(v) FROM arrays WHERE k = 0")] == [1000]
+    s("COMMIT")
+    assert len(d.other.keys("arrays")) == 601
+
+
 def test_commit_and_rollback(d):
     s = d.session()
     s("INSERT INTO t VALUES (1, 1)", "INSERT INTO u VALUES (1, 'a')")
