@@ -2,7 +2,7 @@
 /* The decimal digits of a FLOAT or a DOUBLE, without the cost of printf and strtod. Pure.
  *
  * The digits are those of printf at the lowest precision, from FLT_DIG or DBL_DIG on, that reads back
- * as the same value. Nested values are stored as text, so the digits of a value must never change. */
+ * as the same value. Older nested values are stored as text, so the digits of a value must never change. */
 #ifndef TG_COMMON_TYPES_REAL_DIGITS_H
 #define TG_COMMON_TYPES_REAL_DIGITS_H
 

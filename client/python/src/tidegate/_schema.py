@@ -398,7 +398,7 @@ def _column_type(kind: pa.DataType, column: str, is_element: bool = False) -> st
     if kind in (pa.binary(), pa.large_binary(), pa.binary_view()) or types.is_fixed_size_binary(
         kind
     ):
-        return "STRING" if is_element else VARBINARY  # a nested value is stored as JSON
+        return "STRING" if is_element else VARBINARY  # an element cannot be binary
     if kind in (pa.string(), pa.large_string(), pa.string_view(), pa.null()) or types.is_time(kind):
         return "STRING"
     raise TypeError(f"column {column!r} has the type {kind}, which no table holds; cast or drop it")
