@@ -313,7 +313,7 @@ int cli_diff(int argc, char **argv)
          "a precommitted transaction, instead of FROM and TO"},
         {"txn", 0, CLI_TEXT, &d.txn, 0, "ID", "the same, by the transaction's ID"},
         {"columns", 'c', CLI_TEXT, &d.columns, 0, "A,B", "print only these columns"},
-        {"where", 0, CLI_ANY_TEXT, &d.where, 0, "CONDITION",
+        {"where", 0, CLI_SQL, &d.where, 0, "CONDITION",
          "only changes whose old or new row matches"},
         {"partitions", 0, CLI_TEXT, &d.partitions, 0, "P,Q", "compare only these partitions"},
         {"stat", 0, CLI_BOOL, &d.stat, 0, NULL, "print only the numbers of rows"}};

@@ -6,8 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/ascii.h"
+#include "common/base/memory_account.h"
 #include "common/base/time_text.h"
 
 struct parser {
@@ -18,17 +20,22 @@ struct parser {
     char other[READ_TEXT_BYTES];
 };
 
-/* Fetches a value into p->text. Returns 0, TG_NOT_FOUND if it is absent, or TG_INVALID. */
-static int get_nth(struct parser *p, const char *name, unsigned nth)
+/* Explains the error of a lookup into `cap` bytes. */
+static int fail_lookup(struct parser *p, const char *name, int err, size_t cap)
 {
-    int err = p->lookup(p->ctx, name, nth, p->text, sizeof p->text);
-
     if (err == TG_INVALID)
         return tg_fail(p->msg, TG_INVALID, "parameter %s has a malformed percent escape", name);
     if (err == TG_TOO_LARGE)
-        return tg_fail(p->msg, TG_INVALID, "parameter %s is longer than %d bytes", name,
-                       READ_TEXT_BYTES - 1);
+        return tg_fail(p->msg, TG_INVALID, "parameter %s is longer than %zu bytes", name, cap - 1);
     return err;
+}
+
+/* Fetches a value into p->text. Returns 0, TG_NOT_FOUND if it is absent, or TG_INVALID. */
+static int get_nth(struct parser *p, const char *name, unsigned nth)
+{
+    const int err = p->lookup(p->ctx, name, nth, p->text, sizeof p->text);
+
+    return fail_lookup(p, name, err, sizeof p->text);
 }
 
 /* Fetches a single-valued parameter, rejecting conflicting repetitions. */
@@ -44,6 +51,35 @@ static int get(struct parser *p, const char *name)
                            name);
     }
     return err;
+}
+
+/* Fetches a parameter that may have up to SQL_EXPRESSION_BYTES_MAX, as in a form. The caller frees *value,
+ * which is NULL if it is absent. */
+static int get_long(struct parser *p, const char *name, char **value)
+{
+    size_t cap = sizeof p->text;
+    int err = p->lookup(p->ctx, name, 0, p->text, cap);
+
+    if (err != TG_TOO_LARGE) {
+        if (err == TG_NOT_FOUND || (err = get(p, name)) != 0)
+            return err == TG_NOT_FOUND ? 0 : err;
+        if ((*value = memory_alloc(strlen(p->text) + 1)) == NULL)
+            return TG_NOMEM;
+        strcpy(*value, p->text);
+        return 0;
+    }
+    while (err == TG_TOO_LARGE && cap <= SQL_EXPRESSION_BYTES_MAX) {
+        cap = MIN(4 * cap, (size_t)SQL_EXPRESSION_BYTES_MAX + 1);
+        memory_free(*value);
+        if ((*value = memory_alloc(cap)) == NULL)
+            return TG_NOMEM;
+        err = p->lookup(p->ctx, name, 0, *value, cap);
+    }
+    if (err != 0)
+        return fail_lookup(p, name, err, cap);
+    if (p->lookup(p->ctx, name, 1, p->other, sizeof p->other) != TG_NOT_FOUND)
+        return tg_fail(p->msg, TG_INVALID, "parameter %s is given twice", name);
+    return 0;
 }
 
 static int get_number(struct parser *p, const char *name, uint64_t max, uint64_t *value)
@@ -330,24 +366,18 @@ static int get_time_zone(struct parser *p, struct time_zone *zone)
 
 static int get_where(struct parser *p, struct read_request *request)
 {
-    int err = get(p, "where");
+    char *text = NULL;
+    int err = get_long(p, "where", &text);
 
-    if (err != 0)
-        return err == TG_NOT_FOUND ? 0 : err;
-    request->refuses_losses = read_precommit_is_set(&request->precommit);
-    err = request->refuses_losses ? sql_parse_precommit_condition(p->text, &request->where, p->msg)
-                                  : sql_parse_expression(p->text, NULL, &request->where, p->msg);
-    return err != 0 ? tg_wrap(p->msg, err == TG_NOMEM ? err : TG_INVALID, "parameter where") : 0;
-}
-
-static int get_partitions(struct parser *p, struct read_request *request)
-{
-    int err = get(p, "partitions");
-
-    if (err != 0)
-        return err == TG_NOT_FOUND ? 0 : err;
-    request->partitions = strdup(p->text);
-    return request->partitions != NULL ? 0 : TG_NOMEM;
+    if (err == 0 && text != NULL) {
+        request->refuses_losses = read_precommit_is_set(&request->precommit);
+        err = request->refuses_losses ? sql_parse_precommit_condition(text, &request->where, p->msg)
+                                      : sql_parse_expression(text, NULL, &request->where, p->msg);
+        if (err != 0)
+            err = tg_wrap(p->msg, err == TG_NOMEM ? err : TG_INVALID, "parameter where");
+    }
+    memory_free(text);
+    return err;
 }
 
 static int get_backup(struct parser *p, struct read_request *request)
@@ -430,7 +460,7 @@ static int get_all(struct parser *p, struct read_request *request)
     if (err == 0)
         err = get_limit(p, request);
     if (err == 0)
-        err = get_partitions(p, request);
+        err = get_long(p, "partitions", &request->partitions);
     if (err == 0)
         err = get_bool(p, "include_deleted", &request->include_deleted);
     if (err == 0)
@@ -446,9 +476,8 @@ static int get_all(struct parser *p, struct read_request *request)
         request->format = RESULT_JSON_LINES;
         request->as_parquet = false;
     }
-    if (err == 0 && (err = get(p, "columns")) == 0)
-        memcpy(request->columns, p->text, sizeof request->columns);
-    err = err == TG_NOT_FOUND ? 0 : err;
+    if (err == 0)
+        err = get_long(p, "columns", &request->columns);
     if (err == 0 && request->kind == READ_SCAN)
         err = get_backup(p, request);
     if (err == 0 && request->kind == READ_SCAN)
@@ -483,11 +512,11 @@ static int get_check(struct parser *p, struct read_request *request)
     request->kind = READ_SCAN;
     if (err == 0)
         err = get_count_keys(p, request);
-    if (err == 0 && (err = get(p, "omitted")) == 0)
-        memcpy(request->columns, p->text, sizeof request->columns);
-    if (err != 0 && err != TG_NOT_FOUND)
+    if (err == 0)
+        err = get_long(p, "omitted", &request->columns);
+    if (err != 0)
         return err;
-    request->finds_erased = request->columns[0] != '\0';
+    request->finds_erased = request->columns != NULL && request->columns[0] != '\0';
     if (!read_precommit_is_set(&request->precommit) || request->count_keys == request->finds_erased)
         return tg_fail(p->msg, TG_INVALID,
                        "_check needs txn_id or label, and either count_keys=true or omitted");
@@ -562,8 +591,9 @@ int read_request_parse(enum read_kind kind, const char *db, const char *table,
 void read_request_close(struct read_request *request)
 {
     sql_tree_close(&request->where);
-    free(request->partitions);
-    request->partitions = NULL;
+    memory_free(request->columns);
+    memory_free(request->partitions);
+    request->columns = request->partitions = NULL;
     time_zone_close(&request->zone);
     for (uint32_t i = 0; i < READ_KEYS_MAX; i++) {
         buf_close(&request->from[i]);

@@ -49,7 +49,7 @@ struct read_request {
     bool narrows;     /* _changes: as in table_diff */
     bool of_database; /* _changes: of all tables */
     bool local;       /* consistency=local */
-    char columns[READ_TEXT_BYTES]; /* "" = all visible columns */
+    char *columns;    /* comma-separated names; owned; NULL or "" = all visible columns */
     uint32_t position_count;
     const uint32_t *positions; /* distinct, in the schema; replace `columns`; borrowed */
     char *partitions;          /* comma-separated names; owned; NULL = all */

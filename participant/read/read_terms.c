@@ -38,10 +38,10 @@ static int select_column(const struct schema *schema, const char *name, size_t l
 static int select_columns(const struct read_request *request, const struct schema *schema,
                           struct read_terms *terms, struct tg_errmsg *msg)
 {
-    const char *at = request->columns;
+    const char *at = request->columns != NULL ? request->columns : "";
     size_t capacity = schema->column_count;
 
-    for (const char *p = at; *p != 0; p++)
+    for (const char *p = at; *p != 0 && capacity < 2 * COLUMNS_MAX + 2; p++)
         capacity += *p == ',';
     terms->ids = calloc(capacity + 2, sizeof *terms->ids);
     terms->output = calloc(capacity + 2, sizeof *terms->output);

@@ -21,6 +21,11 @@ int ddl_key_hide(struct statement *stmt, struct ddl_key *key, struct tg_errmsg *
 
     if (stmt->occ || stmt->schema.key_model != KEY_DUPLICATE)
         return tg_fail(msg, TG_INVALID, "the table has no key column");
+    if (stmt->schema.column_count == COLUMNS_MAX)
+        return tg_fail(msg, TG_LIMIT,
+                       "a table without a key has at most %d columns, because it gets a hidden "
+                       "one; give it a key",
+                       COLUMNS_MAX - 1);
     key->columns[key->count++] = stmt->schema.column_count;
     return schema_add_column(&stmt->schema, &hidden, msg);
 }

@@ -63,7 +63,7 @@ static void test_defaults(void **state)
     assert_false(r.local || r.in_key_order || r.include_deleted);
     assert_int_equal(r.limit, 0);
     assert_int_equal(r.format, RESULT_JSON_LINES);
-    assert_string_equal(r.columns, "");
+    assert_null(r.columns);
     read_request_close(&r);
 }
 
@@ -248,13 +248,13 @@ static void test_length_limits(void **state)
     name[NAME_BYTES - 1] = 0;
     assert_int_equal(read_request_parse(READ_SCAN, "d", name, lookup, &http, &request, &msg), 0);
     read_request_close(&request);
-    strcpy(query, "columns=");
+    strcpy(query, "version=");
     memset(query + 8, 'c', READ_TEXT_BYTES);
     query[8 + READ_TEXT_BYTES] = 0;
     refused(READ_SCAN, query, TG_INVALID, "longer than");
-    query[8 + READ_TEXT_BYTES - 1] = 0;
+    memcpy(query, "columns=", 8);
     request = parse_ok(READ_SCAN, query);
-    assert_int_equal(strlen(request.columns), READ_TEXT_BYTES - 1);
+    assert_int_equal(strlen(request.columns), READ_TEXT_BYTES);
     read_request_close(&request);
     free(query);
 }

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/memory_account.h"
 #include "common/catalog/period.h"
 #include "common/catalog/row_key.h"
 #include "participant/read/where_prune.h"
@@ -55,6 +56,11 @@ static int teardown(void **state)
 static void add_text(struct buf *texts, uint32_t *count, const char *text)
 {
     buf_append_str(&texts[(*count)++], text);
+}
+
+static char *copy_of(const char *text)
+{
+    return strcpy(memory_alloc(strlen(text) + 1), text);
 }
 
 static int make(struct msg_read_point_reply *point, struct read_request *request,
@@ -209,7 +215,7 @@ static void test_default_columns(void **state)
 static void test_column_selection(void **state)
 {
     struct msg_read_point_reply *point = *state;
-    struct read_request request = {.kind = READ_SCAN, .columns = " AMOUNT, `day` ,"};
+    struct read_request request = {.kind = READ_SCAN, .columns = copy_of(" AMOUNT, `day` ,")};
     struct read_terms terms;
     struct tg_errmsg msg;
 
@@ -218,15 +224,15 @@ static void test_column_selection(void **state)
     assert_string_equal(terms.output[0].name, "amount");
     assert_string_equal(terms.output[1].name, "day");
     read_terms_close(&terms);
-    strcpy(request.columns, "day,nothing");
+    request.columns = copy_of("day,nothing");
     assert_int_equal(make(point, &request, &terms, &msg), TG_INVALID);
     assert_non_null(strstr(msg.text, "no column 'nothing'"));
     read_terms_close(&terms);
-    strcpy(request.columns, "day,id,Day");
+    request.columns = copy_of("day,id,Day");
     assert_int_equal(make(point, &request, &terms, &msg), TG_INVALID);
     assert_non_null(strstr(msg.text, "named twice"));
     read_terms_close(&terms);
-    strcpy(request.columns, "__DORIS_DELETE_SIGN__");
+    request.columns = copy_of("__DORIS_DELETE_SIGN__");
     assert_int_equal(make(point, &request, &terms, &msg), TG_INVALID);
     read_terms_close(&terms);
 }
