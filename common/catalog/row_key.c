@@ -108,6 +108,38 @@ void row_key_encode(const struct vector *const *columns, uint32_t count, uint32_
     }
 }
 
+/* The inverse of encode_fixed, as far as ordered_word, for a width of at most 8. */
+static uint64_t encoded_word(const uint8_t *value, size_t width)
+{
+    uint64_t word = 0;
+
+    if (width == sizeof word)
+        return load_u64be(value);
+    for (size_t i = 0; i < width; i++)
+        word |= (uint64_t)value[i] << (56 - 8 * i);
+    return word;
+}
+
+int row_key_compare_encoded(const struct vector *const *columns, uint32_t count, uint32_t row,
+                            struct slice key, struct buf *scratch)
+{
+    for (; count > 0; columns++, count--) {
+        const size_t width = columns[0]->width;
+
+        if (width == 0 || width > sizeof(uint64_t) || key.len <= width ||
+            key.data[0] != MARK_VALUE || vector_is_null(columns[0], row))
+            break;
+        const uint64_t own = ordered_word(columns[0], row),
+                       other = encoded_word(key.data + 1, width);
+        if (own != other)
+            return own < other ? -1 : 1;
+        key = slice_of(key.data + 1 + width, key.len - 1 - width);
+    }
+    buf_clear(scratch);
+    row_key_encode(columns, count, row, scratch);
+    return slice_compare(slice_of(scratch->data, scratch->len), key);
+}
+
 bool row_key_may_be_too_long(const struct schema *schema)
 {
     size_t len = 0;

@@ -29,6 +29,11 @@ uint64_t row_key_prefix(const struct vector *const *columns, uint32_t count, uin
 int row_key_compare(const struct vector *const *a, uint32_t a_row, const struct vector *const *b,
                     uint32_t b_row, uint32_t count);
 
+/* Compares the encoding of a row with `key`, which may be any prefix of one. Leading numbers and times are
+ * not encoded for that; other columns are, in `scratch`. Allocation failure sets scratch->err. */
+int row_key_compare_encoded(const struct vector *const *columns, uint32_t count, uint32_t row,
+                            struct slice key, struct buf *scratch);
+
 /* Consumes one column of an untrusted key, and appends its value as a vector holds it. Returns false
  * if it is malformed. Allocation failure sets value->err. */
 bool row_key_decode_column(struct column_type type, struct slice *key, bool *is_null,

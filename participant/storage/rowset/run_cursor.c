@@ -118,12 +118,12 @@ static uint32_t lower_bound(const struct run_cursor *run, uint32_t begin, uint32
         columns[i] = &run->vectors[i];
     while (begin < end) {
         uint32_t middle = begin + (end - begin) / 2;
+        const int order =
+            row_key_compare_encoded(columns, run->plan->key_count, middle, bound, key);
 
-        buf_clear(key);
-        row_key_encode(columns, run->plan->key_count, middle, key);
         if (key->err != 0)
             break;
-        if (slice_compare(slice_of(key->data, key->len), bound) < 0)
+        if (order < 0)
             begin = middle + 1;
         else
             end = middle;
@@ -202,11 +202,12 @@ bool run_cursor_skip_below(struct run_cursor *run, struct slice key, struct buf 
     uint32_t row = run->row;
 
     if (run->loaded) {
-        uint32_t near = row + 2 < run->rows ? row + 2 : run->rows; /* fast path for dense keys */
-
-        run->row = lower_bound(run, row, near, key, scratch);
-        if (run->row == near && scratch->err == 0)
-            run->row = lower_bound(run, near, run->rows, key, scratch);
+        /* The next key is usually near, so search ever longer stretches. */
+        for (uint32_t end = row, rows = 1; run->row == end && end < run->rows && scratch->err == 0;
+             rows = MIN(8 * rows + 7, run->rows)) {
+            end += MIN(rows, run->rows - end);
+            run->row = lower_bound(run, run->row, end, key, scratch);
+        }
         return run->row != row;
     }
     uint32_t block = skip_below(run, key);

@@ -86,6 +86,7 @@ static void check_ordering(const struct column_type types[COLUMNS], uint64_t see
     struct vector vectors[COLUMNS];
     const struct vector *columns[COLUMNS];
     struct buf *keys = calloc(ROWS, sizeof *keys);
+    struct buf scratch = BUF_INIT;
     for (uint32_t c = 0; c < COLUMNS; c++) {
         vector_init(&vectors[c], types[c]);
         columns[c] = &vectors[c];
@@ -107,8 +108,15 @@ static void check_ordering(const struct column_type types[COLUMNS], uint64_t see
                                              slice_of(keys[b].data, keys[b].len)));
             if (by_rows != by_keys)
                 fail_msg("rows %u and %u: %d, but their keys: %d", a, b, by_rows, by_keys);
+            const struct slice prefix = slice_of(keys[b].data, (a + b) % (keys[b].len + 1));
+            assert_int_equal(
+                sign(row_key_compare_encoded(columns, COLUMNS, a, buf_slice(&keys[b]), &scratch)),
+                by_keys);
+            assert_int_equal(sign(row_key_compare_encoded(columns, COLUMNS, a, prefix, &scratch)),
+                             sign(slice_compare(buf_slice(&keys[a]), prefix)));
         }
     }
+    buf_close(&scratch);
     for (uint32_t i = 0; i < ROWS; i++)
         buf_close(&keys[i]);
     for (uint32_t c = 0; c < COLUMNS; c++)
