@@ -222,19 +222,22 @@ static void and_or(struct expr *e, uint32_t rows)
     e->result.has_nulls = any_state != EXPR_VALUE;
 }
 
-static uint8_t logical_not(struct expr *e, const struct expr_value *v, struct expr_value *out)
+static inline uint8_t logical_not(struct expr *e, const struct expr_value *v,
+                                  struct expr_value *out)
 {
     (void)e;
     out->i = v[0].i == 0;
     return EXPR_VALUE;
 }
+EXPR_BATCH(logical_not, 1)
 
-static uint8_t is_null(struct expr *e, const struct expr_value *v, struct expr_value *out)
+static inline uint8_t is_null(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     (void)e;
     out->i = v[0].state != EXPR_VALUE;
     return v[0].state & EXPR_FAULTS;
 }
+EXPR_BATCH(is_null, 1)
 
 /* The arguments are pairs of condition and result, then the default. */
 static uint8_t choose(struct expr *e, const struct expr_value *v, struct expr_value *out)
@@ -319,8 +322,8 @@ const struct expr_function EXPR_LOGIC[] = {
     {"and", "bb*:b", .batch = and_or, .variant = false, .sees_nulls = true, .use = USE_DECISIVE},
     {"or", "bb*:b", .batch = and_or, .variant = true, .sees_nulls = true, .use = USE_DECISIVE},
     {"xor", "bb:b", .batch = comparison, .variant = LESS | GREATER},
-    {"not", "b:b", .row = logical_not},
-    {"isnull", "a:b", .row = is_null, .wide = WIDE_IS_NULL, .sees_nulls = true},
+    {"not", "b:b", .batch = logical_not_batch},
+    {"isnull", "a:b", .batch = is_null_batch, .wide = WIDE_IS_NULL, .sees_nulls = true},
     {"case", "w*:c", .row = choose, CHOICE(USE_BRANCH)},
     {"if", "bcc:c", .row = choose, CHOICE(USE_BRANCH)},
     {"coalesce", "c*:c", .row = coalesce, CHOICE(USE_FIRST_VALUE)},

@@ -44,6 +44,15 @@ static void charge_steps(const struct expr *e, int64_t steps)
         *e->program->pattern_cost += (uint64_t)steps * COST_PER_STEP;
 }
 
+/* The first offset from `at` on at which a match of the pattern's character `c` can begin. */
+static inline size_t next_candidate(struct slice text, size_t at, int c, int escape)
+{
+    if (c == '_' || c == escape || (c & 0xC0) == 0x80)
+        return at;
+    const uint8_t *found = memchr(text.data + at, c, text.len - at);
+    return found != NULL ? (size_t)(found - text.data) : text.len;
+}
+
 /* Backtracks only to the most recent '%'. */
 static EXPR_INLINE uint8_t match_like(struct slice text, struct slice pattern, int escape,
                                       bool any_case, bool is_binary, int64_t *steps,
@@ -70,7 +79,8 @@ static EXPR_INLINE uint8_t match_like(struct slice text, struct slice pattern, i
             t++;
         } else if (after_percent > 0) {
             p = after_percent;
-            t = retry = is_binary ? retry + 1 : expr_next_char(text, retry);
+            retry = is_binary ? retry + 1 : expr_next_char(text, retry);
+            t = retry = any_case ? retry : next_candidate(text, retry, pattern.data[p], escape);
         } else {
             return EXPR_VALUE;
         }
@@ -89,7 +99,7 @@ static void check_escape(struct expr *e)
         expr_fail(e->program, TG_INVALID, "ESCAPE takes one ASCII character other than %% and _");
 }
 
-static uint8_t like(struct expr *e, const struct expr_value *v, struct expr_value *out)
+static inline uint8_t like(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     const int escape = e->count > 2 ? v[2].s.data[0] : '\\';
     const int64_t budget = step_budget(e, v[0].s);
@@ -100,6 +110,11 @@ static uint8_t like(struct expr *e, const struct expr_value *v, struct expr_valu
     if (budget - steps >= STEPS_MIN)
         expr_is_stopped(e->program);
     return state;
+}
+
+static void like_batch(struct expr *e, uint32_t rows)
+{
+    expr_map(e, rows, like, e->values, e->count);
 }
 
 bool like_matches(const char *pattern, const char *text, bool any_case)
@@ -393,7 +408,7 @@ static uint8_t regexp_replace(struct expr *e, const struct expr_value *v, struct
 #define REGEX .prepare = regex_open, .release = regex_close, .batch = regex_batch
 
 const struct expr_function EXPR_PATTERN[] = {
-    {"like", "xx|S:b", .row = like, .prepare = check_escape},
+    {"like", "xx|S:b", .batch = like_batch, .prepare = check_escape},
     {"regexp rlike", "sS:b", .row = regexp, REGEX},
     {"regexp_extract", "sSi:s", .row = regexp_extract, REGEX},
     {"regexp_replace", "sSs:s", .row = regexp_replace, REGEX},
