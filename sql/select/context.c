@@ -232,6 +232,38 @@ struct expr *sql_for_column(const struct sql_context *ctx, struct expr_program *
     return expr_for_insert(program, value, column->type);
 }
 
+/* Whether a number's literal is what its value prints as: it has no exponent or needless zero. */
+static bool prints_as_written(const struct sql_node *number)
+{
+    const char *text = number->text;
+
+    return strspn(text, "0123456789.") == number->len && text[number->len - 1] != '.' &&
+           (text[0] > '0' || (text[0] == '0' && (number->len == 1 || text[1] == '.')));
+}
+
+/* Prints a number, with or without a minus, as an expression would. Returns 0 if that takes one. */
+static size_t print_number(const struct sql_node *node, char out[TYPE_TEXT_MAX])
+{
+    const bool is_negative = sql_node_is_call(node, "negative") && node->count == 1;
+    const struct sql_node *number = is_negative ? node->args[0] : node;
+    const struct column_type real = {.kind = TYPE_DOUBLE};
+    union type_value value;
+
+    if (number->kind != SQL_NODE_NUMBER || number->len > DECIMAL_PRECISION_MAX)
+        return 0;
+    if (strpbrk(number->text, "eE") != NULL) {
+        if (type_parse(real, number->text, number->len, NULL, &value) != TYPE_PARSED)
+            return 0;
+        value.f64 = is_negative ? 0 - value.f64 : value.f64; /* never -0 */
+        return type_print(real, &value, out);
+    }
+    if (!prints_as_written(number) || (is_negative && strpbrk(number->text, "123456789") == NULL))
+        return 0;
+    out[0] = '-';
+    memcpy(out + is_negative, number->text, number->len);
+    return is_negative + (size_t)number->len;
+}
+
 /* `column` may be NULL. */
 static bool constant_for(struct sql_context *ctx, const struct sql_node *node,
                          const struct schema_column *column, struct vector *text)
@@ -239,15 +271,20 @@ static bool constant_for(struct sql_context *ctx, const struct sql_node *node,
     const bool in_table_zone =
         ctx->now_zone != NULL && expr_clocks_differ(&ctx->env, ctx->now_zone);
     const size_t len = node->len;
+    char number[TYPE_TEXT_MAX];
     int64_t utc;
 
-    /* Fast path for the values of a long INSERT. */
+    /* Fast paths for the values of a long INSERT, each of which would otherwise need a program. */
+    if (node->kind == SQL_NODE_NULL)
+        return sql_check(ctx, vector_append_null(text));
     if ((node->kind == SQL_NODE_STRING && node->zones == 0 &&
          !(in_table_zone && column_time_parse_instant(slice_of(node->text, len), 0, &utc)) &&
          (node->literal == SQL_LITERAL_TEXT || text->type.kind == TYPE_VARBINARY)) ||
-        (node->kind == SQL_NODE_NUMBER && node->text[0] > '0' &&
-         strspn(node->text, "0123456789.") == len && node->text[len - 1] != '.'))
+        (node->kind == SQL_NODE_NUMBER && node->text[0] != '0' && prints_as_written(node)))
         return sql_check(ctx, vector_append_bytes(text, node->text, len));
+    const size_t number_len = print_number(node, number);
+    if (number_len > 0)
+        return sql_check(ctx, vector_append_bytes(text, number, number_len));
     struct expr_program *p = sql_program_open(ctx);
     const struct vector *value = NULL;
     struct expr *e = NULL;

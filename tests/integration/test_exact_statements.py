@@ -112,6 +112,33 @@ def test_code_is_no_number(db, kind, value, converted):
     assert_writes(db, create(db, kind, "'exact' = 'false'"), value, converted)
 
 
+def test_literal_is_stored_as_its_expression_is(db):
+    numbers = [
+        "0",
+        "0.0",
+        "0.50",
+        "00.5",
+        "007",
+        ".5",
+        "5.",
+        "12.25",
+        "1.5e0",
+        "0e0",
+        "1E22",
+        "1e-7",
+    ]
+    numbers += ["0.30000000000000004e0", "9" * 38, "0." + "1" * 36]
+    values = ["NULL", *numbers, *(f"-{number}" for number in numbers)]
+    table = create(db, "STRING")
+
+    def insert(form):
+        rows = ", ".join(f"({k}, {form.format(value)})" for k, value in enumerate(values))
+        query(db, f"INSERT INTO {table} VALUES {rows}")
+        return query(db, f"SELECT v FROM {table} ORDER BY k")
+
+    assert insert("{}") == insert("coalesce({})")
+
+
 def test_default_with_a_leading_zero(db):
     table = create(db, "INT DEFAULT '007'")
     for statement in "REPLACE INTO {} VALUES (1, DEFAULT)", "UPDATE {} SET v = DEFAULT":
