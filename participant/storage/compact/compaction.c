@@ -874,6 +874,21 @@ static int cluster(struct compaction *work, uint32_t *rowsets)
     return err;
 }
 
+/* The plan for the first `count` of its runs. Garbage in the others must not count, because the check for space
+ * subtracts it from the size of the inputs. */
+static struct merge_plan shorten_plan(const struct manifest *manifest, struct merge_plan plan,
+                                      uint32_t count)
+{
+    if (count < plan.count && plan.garbage_bytes > 0) {
+        const struct garbage garbage = garbage_of(manifest, manifest_group(manifest, plan.first),
+                                                  plan.first, plan.first + count);
+
+        plan.garbage_bytes = garbage.expired + garbage.shadowed;
+    }
+    plan.count = count;
+    return plan;
+}
+
 int compaction_merge(struct compaction *work, struct merge_plan plan)
 {
     FAILPOINT("compact.before_merge");
@@ -883,8 +898,8 @@ int compaction_merge(struct compaction *work, struct merge_plan plan)
     int err;
 
     do {
-        plan.count = count;
-        err = plan.clusters ? cluster(work, &count) : merge_runs(work, plan);
+        err = plan.clusters ? cluster(work, &count)
+                            : merge_runs(work, shorten_plan(work->state.manifest, plan, count));
     } while (needs_fewer_inputs(work, err, &count));
     return err;
 }

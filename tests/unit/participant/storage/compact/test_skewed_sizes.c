@@ -263,6 +263,27 @@ static void test_steps_repeat_with_half_of_their_inputs(void **state)
     failpoint_file = NULL;
 }
 
+/* Its garbage is more than the size of the runs that are left to it. */
+static void test_clean_repeats_with_the_garbage_of_its_inputs(void **state)
+{
+    struct merge_plan plan = {.count = 8, .cleans = true};
+
+    (void)state;
+    open_world(true, false, 1);
+    for (uint32_t i = 0; i < plan.count; i++) {
+        load_keys(KEYS);
+        flush_all();
+        plan.garbage_bytes += i > 0 ? manifest()->runs[i].newest.bytes : 0;
+    }
+    struct compaction work = begin_work(first);
+    fail_builds(1);
+    assert_int_equal(compaction_merge(&work, plan), 0);
+    tablet_state_close(&work.state);
+    assert_int_equal(manifest()->run_count, 5);
+    check_local_scans();
+    failpoint_file = NULL;
+}
+
 static void test_clustering_repeats_with_half_of_its_versions(void **state)
 {
     (void)state;
@@ -289,6 +310,7 @@ int main(void)
         cmocka_unit_test_teardown(test_aggregate, close_world),
         cmocka_unit_test_teardown(test_histories_in_which_every_row_is_oversized, close_world),
         cmocka_unit_test_teardown(test_steps_repeat_with_half_of_their_inputs, close_world),
+        cmocka_unit_test_teardown(test_clean_repeats_with_the_garbage_of_its_inputs, close_world),
         cmocka_unit_test_teardown(test_clustering_repeats_with_half_of_its_versions, close_world),
     };
 
