@@ -2168,22 +2168,22 @@ paths:
         - name: action
           in: path
           required: true
-          schema: {type: string, enum: [add, set-address, drop, transfer]}
+          schema: {type: string, enum: [set-address, drop, transfer]}
         - name: id
           in: query
           description: Required, except for transfer
           schema: {type: integer, format: int64}
         - name: raft
           in: query
-          description: host:port, for add and set-address
+          description: host:port, for set-address
           schema: {type: string}
         - name: rpc
           in: query
-          description: host:port, for add and set-address
+          description: host:port, for set-address
           schema: {type: string}
         - name: http
           in: query
-          description: host:port, for add and set-address
+          description: host:port, for set-address
           schema: {type: string}
       responses:
         '200':
@@ -2346,6 +2346,10 @@ paths:
       responses:
         '200':
           description: It does
+          headers:
+            X-Tidegate-Supported-Level:
+              description: The highest feature level that this node and the participants that it knows support
+              schema: {type: integer}
           content: {application/json: {schema: {$ref: '#/components/schemas/Envelope'}}}
         default: {$ref: '#/components/responses/Error'}
 
