@@ -798,17 +798,19 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
     return err;
 }
 
-static int call(struct client *client, const char *method, const char *target, struct slice json,
-                const struct json_value **data, struct tg_errmsg *msg)
+/* Sends `request`, whose body is JSON or empty. Rows go to its sink, if it has one, and leave *data NULL. */
+static int call(struct client *client, struct request request, const char *target,
+                const struct json_value **data)
 {
-    const char *headers = json.len > 0 ? "Content-Type: application/json\r\n" : NULL;
+    const char *headers = request.len > 0 ? "Content-Type: application/json\r\n" : NULL;
+    struct tg_errmsg *msg = request.msg;
     struct http_reply reply = {0};
-    int err = target != NULL ? client_request(client, method, target, headers, json.data, json.len,
-                                              &reply, msg)
-                             : out_of_memory(msg);
+
+    request.reply = &reply;
+    int err = target != NULL ? perform(client, &request, target, headers) : out_of_memory(msg);
 
     *data = NULL;
-    if (err == 0) {
+    if (err == 0 && (request.sink == NULL || !contains_rows(&reply))) {
         json_doc_close(client->doc);
         err = client_envelope(&reply, &client->doc, data, msg);
     }
@@ -819,22 +821,35 @@ static int call(struct client *client, const char *method, const char *target, s
 int client_call(struct client *client, const char *method, const char *target,
                 const struct json_value **data, struct tg_errmsg *msg)
 {
-    return call(client, method, target, slice_of(NULL, 0), data, msg);
+    return call(client, (struct request){.method = method, .msg = msg}, target, data);
 }
 
 int client_sql(struct client *client, const char *db, const char *statement,
                const struct json_value **data, struct tg_errmsg *msg)
+{
+    return client_sql_csv(client, db, statement, NULL, NULL, data, msg);
+}
+
+int client_sql_csv(struct client *client, const char *db, const char *statement, client_sink *sink,
+                   void *sink_data, const struct json_value **data, struct tg_errmsg *msg)
 {
     struct buf target = BUF_INIT, body = BUF_INIT;
 
     buf_append_str(&target,
                    db[0] != '\0' ? "/api/query/default_cluster/" : "/api/query/default_cluster");
     client_url_encode(db, &target);
+    buf_append_str(&target, sink != NULL ? "?format=csv_with_names" : "");
     buf_append_str(&body, "{\"stmt\":");
     json_append_cstr(&body, statement);
     buf_append_str(&body, "}");
     const char *path = body.err == 0 ? buf_cstr(&target) : NULL;
-    const int err = call(client, "POST", path, buf_slice(&body), data, msg);
+    const struct request request = {.method = "POST",
+                                    .body = body.data,
+                                    .len = body.len,
+                                    .sink = sink,
+                                    .data = sink_data,
+                                    .msg = msg};
+    const int err = call(client, request, path, data);
     buf_close(&target);
     buf_close(&body);
     return err;

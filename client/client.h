@@ -113,6 +113,10 @@ int client_call(struct client *client, const char *method, const char *target,
  * timeout ends it only if the node does not respond to a probe either. */
 int client_sql(struct client *client, const char *db, const char *statement,
                const struct json_value **data, struct tg_errmsg *msg);
+/* The same, but unless `sink` is NULL, it gets the rows of a query as CSV with a header, and *data is NULL. It
+ * may have got some before an error. */
+int client_sql_csv(struct client *client, const char *db, const char *statement, client_sink *sink,
+                   void *sink_data, const struct json_value **data, struct tg_errmsg *msg);
 
 /* Loops over the elements of a JSON array, which may be NULL, and declares `element`. */
 #define JSON_FOR_EACH(element, array)                                                       \

@@ -72,6 +72,17 @@ static bool print_rows(const struct shell *shell, const struct json_value *data)
     return shell->script.vertical ? table_print_vertical(data, stdout) : table_print(data, stdout);
 }
 
+/* *data gets the errno of a failure. */
+static bool write_csv(void *data, const void *bytes, size_t len)
+{
+    const bool was_exact = terminal_set_exact(true);
+
+    if (fwrite(bytes, 1, len, stdout) != len)
+        *(int *)data = errno;
+    terminal_set_exact(was_exact);
+    return *(int *)data == 0;
+}
+
 static int run_statement(struct shell *shell)
 {
     struct tg_errmsg msg = {0};
@@ -86,8 +97,12 @@ static int run_statement(struct shell *shell)
         return CLI_OK;
     }
     bool is_use = parse_use(statement, db);
-    int err = client_sql(shell->client, is_use ? db : shell->db, is_use ? "SHOW TABLES" : statement,
-                         &data, &msg);
+    int write_errno = 0;
+    int err =
+        client_sql_csv(shell->client, is_use ? db : shell->db, is_use ? "SHOW TABLES" : statement,
+                       shell->as_csv ? write_csv : NULL, &write_errno, &data, &msg);
+    if (write_errno != 0)
+        err = tg_fail(&msg, TG_IO, "could not write the result: %s", strerror(write_errno));
     buf_clear(&shell->script.statement);
     if (err != 0) {
         if (shell->source != NULL)
@@ -96,6 +111,8 @@ static int run_statement(struct shell *shell)
         fflush(stdout);
         return cli_failed(&msg);
     }
+    if (data == NULL && shell->as_csv) /* the rows are written */
+        return CLI_OK;
     if (is_use) {
         shell->db = memcpy(shell->used_db, db, sizeof db);
     } else if (shell->as_json) {

@@ -103,6 +103,8 @@ def test_csv_results_have_the_text_of_json(c):
 
 def test_a_late_error_ends_arrow_and_csv(c):
     statement = f"SELECT v, {2**63 - ROWS + 10} + k FROM d.big"
+    printed = tide.run("tidegate", "sql", "--csv", "--url", c.address(), statement, status=1)
+    assert len(printed) > 2**18 and "out of range" in printed
     body = query(c, statement, "arrow", **{"X-Tidegate-Error-Mark": "fe01fe02"}).body
     rows, error = body.split(bytes.fromhex("fe01fe02"))
     assert b"out of range" in error
