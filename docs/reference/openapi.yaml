@@ -885,6 +885,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/catalog'
         - $ref: '#/components/parameters/timezone'
+        - $ref: '#/components/parameters/query_format'
         - $ref: '#/components/parameters/read_txn_id'
         - $ref: '#/components/parameters/read_label'
       requestBody:
@@ -897,6 +898,8 @@ paths:
         '200':
           description: Success if `code` is 0
           content:
+            application/vnd.apache.arrow.stream: {}
+            text/csv: {}
             application/json:
               schema:
                 allOf:
@@ -918,6 +921,7 @@ paths:
         - $ref: '#/components/parameters/catalog'
         - $ref: '#/components/parameters/db'
         - $ref: '#/components/parameters/timezone'
+        - $ref: '#/components/parameters/query_format'
         - $ref: '#/components/parameters/read_txn_id'
         - $ref: '#/components/parameters/read_label'
       requestBody:
@@ -930,6 +934,8 @@ paths:
         '200':
           description: Success if `code` is 0
           content:
+            application/vnd.apache.arrow.stream: {}
+            text/csv: {}
             application/json:
               schema:
                 allOf:
@@ -2720,6 +2726,11 @@ components:
       name: format
       in: query
       schema: {type: string, enum: [json, csv, csv_with_names, arrow, parquet]}
+    query_format:
+      name: format
+      in: query
+      description: of the rows of a SELECT
+      schema: {type: string, enum: [json, csv_with_names, arrow]}
     consistency:
       name: consistency
       in: query
