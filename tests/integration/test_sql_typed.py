@@ -48,7 +48,7 @@ def c():
         c.sql("CREATE DATABASE d")
         c.create_table("t", "k INT, " + ", ".join(f"c{i} {t[0]}" for i, t in enumerate(TYPES)))
         columns = [[*t[1].rsplit(", ", 1), "NULL"] for t in TYPES]
-        rows = (f"({k}, {', '.join(row)})" for k, row in enumerate(zip(*columns)))
+        rows = (f"({k}, {', '.join(row)})" for k, row in enumerate(zip(*columns, strict=True)))
         c.sql(f"INSERT INTO d.t VALUES {', '.join(rows)}")
         c.create_table("big", "k INT, v STRING", "UNIQUE")
         c.load_ok("big", "".join(f"{k}\t{'v' * (k % 40)}\n" for k in range(ROWS)))
