@@ -567,6 +567,12 @@ static bool is_unready(const struct request *request)
                               sizeof value) == 0);
 }
 
+/* A download with long parameters is a POST. A statement may write even if it has a sink. */
+static bool only_reads(const struct request *request)
+{
+    return strcmp(request->method, "GET") == 0 || (request->sink != NULL && !request->is_statement);
+}
+
 static int transfer_to_any(struct client *client, const char *target)
 {
     for (unsigned tried = 1;; tried++) {
@@ -581,8 +587,7 @@ static int transfer_to_any(struct client *client, const char *target)
         if (client->request.headers_complete || err == TG_CANCELED || err == TG_NOMEM)
             return err;
         client->current = (client->current + 1) % client->address_count;
-        bool repeatable = nothing_sent(client, err) || client->request.sink != NULL ||
-                          strcmp(client->request.method, "GET") == 0;
+        bool repeatable = nothing_sent(client, err) || only_reads(&client->request);
         if (!repeatable || tried == client->address_count)
             return err;
     }

@@ -91,6 +91,23 @@ def test_error_page_of_a_proxy(url):
     assert "the outcome is unknown" in tide.run("tidegate", "sql", url, "SELECT 1", status=1)
 
 
+@pytest.mark.parametrize("flags", [[], ["--csv"]], ids=["table", "csv"])
+def test_statement_without_a_response_is_not_sent_again(flags):
+    statements = []
+
+    class Node(Handler):
+        def do_POST(self):
+            statements.append(self.rfile.read(int(self.headers["Content-Length"])))
+            self.close_connection = True
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Node) as server:
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        urls = ",".join([f"127.0.0.1:{server.server_port}"] * 2)
+        result = shell('"$@"', "sql", *flags, "--url", urls, "INSERT INTO d.t VALUES (1)")
+        server.shutdown()
+    assert (result.returncode, len(statements)) == (1, 1), result.stderr
+
+
 def test_large_load(url):
     result = shell('head -c 200M /dev/zero | "$@"', "load", "--raw", url, *TABLE, "-")
     assert result.returncode == 0 and str(200 * MIB) in result.stdout, result
