@@ -75,11 +75,8 @@ static bool print_rows(const struct shell *shell, const struct json_value *data)
 /* *data gets the errno of a failure. */
 static bool write_csv(void *data, const void *bytes, size_t len)
 {
-    const bool was_exact = terminal_set_exact(true);
-
     if (fwrite(bytes, 1, len, stdout) != len)
         *(int *)data = errno;
-    terminal_set_exact(was_exact);
     return *(int *)data == 0;
 }
 
@@ -108,7 +105,6 @@ static int run_statement(struct shell *shell)
         if (shell->source != NULL)
             tg_wrap(&msg, err, "in the statement at %s:%u", shell->source,
                     shell->script.first_line);
-        fflush(stdout);
         return cli_failed(&msg);
     }
     if (data == NULL && shell->as_csv) /* the rows are written */
