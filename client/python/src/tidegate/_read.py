@@ -13,9 +13,9 @@ from ._schema import TableName
 
 PAGE_ROWS = 100_000
 WAIT_S_MAX = 30
-# Keys of a result's schema metadata -> headers of the response
 TARGET_BYTES_MAX = 8000  # of a read; beyond it, the parameters go into the body
 FORM_HEADERS = {"Content-Type": "application/x-www-form-urlencoded"}
+# Keys of a result's schema metadata -> headers of the response
 METADATA = {
     "tidegate.version": "X-Tidegate-Version",
     "tidegate.as_of": "X-Tidegate-As-Of",
