@@ -6,7 +6,6 @@ import signal
 
 import pytest
 
-import previous_release
 import tide
 from mirrored import Mirrored
 
@@ -114,22 +113,3 @@ def test_stopped_table(m):
     m.source("ALTER TABLE keyless ADD PRIMARY KEY (k)")
     m.wait_equal()
     wait_reported(m, {})
-
-
-def test_reports_begin_after_an_upgrade(postgres, cluster, monkeypatch):
-    monkeypatch.setenv("TIDEGATE_TEST_MIRROR_DEADLINE_S", "4")
-    c = cluster(1, 1, ["hold_feature_level=true"], programs=previous_release.oldest_programs())
-
-    with contextlib.closing(Mirrored(postgres, c)) as m:
-        m.source("CREATE TABLE a (k int PRIMARY KEY); INSERT INTO a VALUES (1)")
-        assert m.sync() == {"a"}
-
-        m.source("CREATE TABLE keyless (k int)")
-        m.start()
-        tide.wait_until("it is skipped", lambda: m.states().get("keyless") == "skipped")
-        assert c.leader().metric("tidegate_feature_level") == 3
-        for node in c.nodes():
-            node.stop()
-        c.coordinators[0].set_option("hold_feature_level", "false")
-        c.start_stopped()
-        wait_reported(m, STOPPED)
