@@ -46,6 +46,8 @@
     X(RESULT_CHUNK_BYTES, 16, 1024)        /* a result takes another response */            \
     X(SQL_SHORT_LIST_MAX, 2, 4)            /* a hash set evaluates constants */             \
     X(LIST_CHUNK_VALUES, 1, 4)             /* a list is converted in pieces */              \
+    X(UNBOUNDED_SORT_ROWS, 1, 8)           /* a sort with a limit finds a bound first */    \
+    X(BOUND_CHUNK_ROWS, 1, 4)              /* that search keeps another value */            \
     /* Reads */                                                                             \
     X(RANGES_BYTES_MAX, 1, 64)          /* the ranges of a condition become one */          \
     X(PRODUCT_RANGES_MAX, 1, 4)         /* ranges ignore further columns */                 \
@@ -58,6 +60,7 @@
     X(REWIND_ROWS_MAX, 1, 8)            /* a comparison reads the rows of a key again */    \
     X(CALL_ROWS, 1, 64)                 /* a filtered scan returns and resumes */           \
     X(JUMP_ROWS, 1, 4)                  /* a scan asks the indexes again */                 \
+    X(REJECTED_BLOCKS_MAX, 1, 4)        /* a scan evaluates a block that cannot match */    \
     X(DENSE_JUMPS, 1, 4)                /* a scan abandons the indexes */                   \
     X(CHANGES_PHASE_ROWSETS, 1, 4)      /* a read of changes opens more rowsets */          \
     X(WRITTEN_ROWSETS_MAX, 1, 4)        /* written keys come from runs */                   \

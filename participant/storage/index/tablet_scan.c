@@ -23,6 +23,8 @@ enum {
     CALL_ROWS = 128 * 1024, /* a call returns once it has examined as many rows or bytes... */
     CALL_BYTES = MERGE_BATCH_BYTES, /* ...or has found the bytes of a batch */
     JUMP_ROWS = 64,                 /* merged after each jump */
+    REJECTED_BLOCKS_MAX =
+        128,           /* in a row; the next one moves the position, so that a call can return */
     DENSE_JUMPS = 1024 /* after as many, indexes that skip under half of the blocks are abandoned */
 };
 
@@ -59,6 +61,7 @@ struct tablet_scan {
     uint32_t to_skip; /* matches after the current batch that were returned before resuming */
     uint64_t jumps, rows_examined;
     uint64_t call_rows, call_bytes;
+    uint32_t rejected_in_row;
 };
 
 /* ---- Streams ---- */
@@ -150,6 +153,21 @@ static bool must_return(const struct tablet_scan *s)
     return s->call_rows >= KNOB(CALL_ROWS) || s->call_bytes >= CALL_BYTES;
 }
 
+/* Unlike an index, this has read the block, so its rows count as examined. */
+static bool rejects_block(struct tablet_scan *s, const struct block *block,
+                          struct block_decoder *decoder)
+{
+    if (s->rejected_in_row >= KNOB(REJECTED_BLOCKS_MAX) ||
+        !scan_plan_rejects(&s->plan, block, decoder)) {
+        s->rejected_in_row = 0;
+        return false;
+    }
+    s->rejected_in_row++;
+    s->rows_examined += block->rows;
+    s->call_rows += block->rows;
+    return true;
+}
+
 /* ---- Candidates ---- */
 
 /* Whether a row with these rules can make its key match without matching itself. */
@@ -169,6 +187,16 @@ static bool excludes_candidates(void *data, const struct rowset_meta *meta, uint
     struct tablet_scan *s = data;
 
     return scan_plan_excludes(&s->plan, meta, block, !combines(s, buf_slice(&meta->rules)));
+}
+
+/* The rows of a run may have rules of their own. */
+static bool rejects_candidates(void *data, const struct rowset_meta *meta,
+                               const struct block *block, struct block_decoder *decoder)
+{
+    struct tablet_scan *s = data;
+
+    return s->request.schema.key_model == KEY_UNIQUE && !combines(s, buf_slice(&meta->rules)) &&
+           block_find(block, COLUMN_ID_RULES) < 0 && rejects_block(s, block, decoder);
 }
 
 static int read_candidates(struct tablet_scan *s)
@@ -223,6 +251,15 @@ static bool excludes_merged(void *data, const struct rowset_meta *meta, uint32_t
     struct tablet_scan *s = data;
 
     return scan_plan_excludes(&s->plan, meta, block, s->request.schema.key_model == KEY_DUPLICATE);
+}
+
+static bool rejects_merged(void *data, const struct rowset_meta *meta, const struct block *block,
+                           struct block_decoder *decoder)
+{
+    struct tablet_scan *s = data;
+
+    (void)meta;
+    return s->request.schema.key_model == KEY_DUPLICATE && rejects_block(s, block, decoder);
 }
 
 /* Lists the indexes of the nonzero bytes, without a branch for each. Returns their number. */
@@ -419,7 +456,10 @@ static int open_with_condition(struct tablet_scan *s, struct store *store,
     sql_tree_close(&where);
     if (err == 0)
         err = open_stream(s, &s->merged, tablets, msg);
-    if (err == 0 && s->plan.probes_values && r->schema.key_model != KEY_DUPLICATE &&
+    /* Without an index, candidates still save decoding the other columns. */
+    const bool narrows =
+        s->plan.column_probe_count > 0 && s->plan.is_wide && r->schema.key_model == KEY_UNIQUE;
+    if (err == 0 && (s->plan.probes_values || narrows) && r->schema.key_model != KEY_DUPLICATE &&
         !tablet_cursor_is_single_key(r) &&
         open_stream(s, &s->candidates, tablets, &(struct tg_errmsg){0}) != 0)
         close_stream(&s->candidates);
@@ -433,9 +473,11 @@ int tablet_scan_open(struct store *store, struct tablet_set *tablets,
     struct tablet_scan *s = tg_must_malloc(sizeof *s);
     int err;
 
-    *s = (struct tablet_scan){.request = *request,
-                              .merged.filter = {.excludes = excludes_merged, .data = s},
-                              .candidates.filter = {.excludes = excludes_candidates, .data = s}};
+    *s = (struct tablet_scan){
+        .request = *request,
+        .merged.filter = {.excludes = excludes_merged, .rejects = rejects_merged, .data = s},
+        .candidates.filter = {
+            .excludes = excludes_candidates, .rejects = rejects_candidates, .data = s}};
     if (request->condition.where != NULL)
         err = open_with_condition(s, store, tablets, msg);
     else if ((err = scan_plan_open(&s->plan, store, &s->request, NULL, NULL)) == 0)

@@ -743,7 +743,9 @@ static int load_block(struct run_cursor *run, struct block_decoder *decoder, str
     if (run->ahead.end == 0)
         run->ahead.end = range_end(run);
     int err = read_block(run, msg);
-    if (err == 0 && run->is_part && run->version != 0 && is_invisible(run)) {
+    if (err == 0 && ((run->is_part && run->version != 0 && is_invisible(run)) ||
+                     (filter != NULL && filter->rejects != NULL &&
+                      filter->rejects(filter->data, run->reader->meta, &run->bytes, decoder)))) {
         run->loaded = true;
         run->row = run->rows = 0;
         return 0;
