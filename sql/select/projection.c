@@ -68,6 +68,14 @@ struct expr *projection_output(const struct projection *p, uint32_t index)
     return expr_at(&p->outputs, index);
 }
 
+int projection_source(const struct projection *p, const struct expr *e)
+{
+    for (uint32_t i = 0; i < p->in.column_count; i++)
+        if (expr_at(&p->inputs, i) == e)
+            return (int)source_at(p, i);
+    return -1;
+}
+
 static bool feed(struct sql_context *ctx, struct projection *p, const struct vector *columns,
                  const uint32_t *selected, uint32_t begin, uint32_t count)
 {

@@ -23,6 +23,8 @@ bool projection_add_condition(struct sql_context *ctx, struct projection *p, str
 /* Appends a column to p->out. */
 bool projection_add_output(struct sql_context *ctx, struct projection *p, struct expr *e);
 struct expr *projection_output(const struct projection *p, uint32_t index);
+/* The column for which `e` is the input, or -1. */
+int projection_source(const struct projection *p, const struct expr *e);
 /* Replaces p->out with the results for 1..SQL_BATCH_ROWS rows, starting at `begin`. A fault in a
  * remaining row is TG_INVALID, as is a lost value if sql_refuses_losses(). */
 bool projection_run(struct sql_context *ctx, struct projection *p, const struct vector *columns,

@@ -9,6 +9,10 @@
 #include "common/base/knob.h"
 #include "sql/select/pushdown.h"
 #include "sql/select/select_plan.h"
+#include "sql/select/sort_bound.h"
+
+/* A sort that could use a bound starts again with one after this many rows. Fewer are not worth two passes. */
+enum { UNBOUNDED_SORT_ROWS = 16384 };
 
 struct run {
     struct sql_context *ctx;
@@ -17,6 +21,7 @@ struct run {
     const struct sql_output *output;
     struct select_plan plan;
     uint64_t to_skip, to_output;
+    uint64_t unbounded_rows;
     struct row_buffer batch;        /* from DISTINCT or the sorter */
     struct row_buffer after_offset; /* the rest of the batch in which OFFSET ends */
     uint32_t groups[SQL_BATCH_ROWS];
@@ -106,6 +111,14 @@ static bool add_rows(void *data, const struct vector *columns, uint32_t count)
     return more;
 }
 
+static bool add_few_rows(void *data, const struct vector *columns, uint32_t count)
+{
+    struct run *r = data;
+
+    r->unbounded_rows += count;
+    return r->unbounded_rows < KNOB(UNBOUNDED_SORT_ROWS) && add_rows(r, columns, count);
+}
+
 /* Order shows in the order of groups, and in the rounding of floating-point sums. */
 static bool ignores_order(const struct run *r)
 {
@@ -134,14 +147,15 @@ static void read_table(struct run *r, const struct sql_source_table *table)
                                       .from = table,
                                       .to = table,
                                       .count = table->column_count};
-    const struct sql_scan scan = {.select = &select,
-                                  .column_count = first->in.column_count,
-                                  .columns = (const void *)first->sources.data,
-                                  .limit = plan->matches_nothing ? 0 : limit,
-                                  .combines_rows = needs_all,
-                                  .any_order = ignores_order(r),
-                                  .rows = add_rows,
-                                  .data = r};
+    const int bounded = sort_bound_column(plan, r->select, table);
+    struct sql_scan scan = {.select = &select,
+                            .column_count = first->in.column_count,
+                            .columns = (const void *)first->sources.data,
+                            .limit = plan->matches_nothing ? 0 : limit,
+                            .combines_rows = needs_all,
+                            .any_order = ignores_order(r),
+                            .rows = bounded >= 0 ? add_few_rows : add_rows,
+                            .data = r};
 
     /* A stored table sends its condition to the replicas, which cannot take a set. */
     if (plan->filters && table->scan != NULL && !table->is_derived)
@@ -150,6 +164,14 @@ static void read_table(struct run *r, const struct sql_source_table *table)
         table->scan(table->data, &scan);
     else
         add_rows(r, table->vectors, table->rows);
+    if (r->unbounded_rows >= KNOB(UNBOUNDED_SORT_ROWS) && r->ctx->err == 0) {
+        sorter_clear(&r->plan.sorter);
+        scan.rows = add_rows;
+        select.where =
+            sort_bound_find(r->ctx, &builder, table, &scan, &plan->sorter, (uint32_t)bounded);
+        if (r->ctx->err == 0)
+            table->scan(table->data, &scan);
+    }
     sql_tree_close(&tree);
 }
 

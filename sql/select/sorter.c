@@ -97,6 +97,12 @@ bool sorter_add(struct sql_context *ctx, struct sorter *s, const struct vector *
     return ctx->err == 0;
 }
 
+void sorter_clear(struct sorter *s)
+{
+    row_buffer_clear(&s->rows);
+    s->has_cutoff = false;
+}
+
 void sorter_close(struct sql_context *ctx, struct sorter *s)
 {
     row_buffer_close(&s->rows);
