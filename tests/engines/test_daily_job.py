@@ -66,8 +66,7 @@ def rows_of(day, random):
 
 
 def spoil(rows, day):
-    """Returns the rows with one fault, and a part of its error. The first day's has the right types, because Python keeps the
-    table that a failed load has created."""
+    """Returns the rows with one fault, and a part of its error."""
     fault, error = [
         ({"price": "-7.00"}, "check failed"),
         ({"price": "-$7.00"}, "-$7.00"),
