@@ -3,12 +3,18 @@
 #include "common/types/packed_text.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/types/packed.h"
 #include "common/types/type_internal.h"
+#include "common/types/type_print.h"
 
-enum { TEXT_GROWTH_MAX = 6 /* a control character becomes \u00XX */ };
+enum {
+    TEXT_GROWTH_MAX = 6, /* a control character becomes \u00XX */
+    TILE_VALUES = 32     /* of a dense ARRAY, that are printed at a time */
+};
 
 struct printer {
     struct slice rest;
@@ -44,24 +50,51 @@ static void print_char(struct buf *out, char c)
         *to = (uint8_t)c;
 }
 
-/* The key of a MAP is always quoted, and so are inf and nan. */
-static void print_fixed(const struct printer *p, const struct packed_item *item, bool is_key)
+/* Prints 1 to TILE_VALUES adjacent values, with commas between them. The key of a MAP is always quoted, and
+ * so are inf and nan. */
+static void print_fixed(const struct printer *p, uint8_t tag, struct slice values, uint32_t count,
+                        bool is_key)
 {
-    const struct column_type type = packed_scalar_type(item->tag);
-    const union type_value value = packed_fixed(item);
-    char *text = (char *)packed_extend(p->out, TYPE_TEXT_MAX + strlen("\"\""));
+    const struct column_type type = packed_scalar_type(tag);
+    const bool is_bare = !is_key && type_json_is_bare(type);
+    union type_value aligned[TILE_VALUES];
+    char texts[TILE_VALUES][TYPE_TEXT_MAX];
+    uint8_t *ends[TILE_VALUES];
+    uint8_t *to = packed_extend(p->out, count * (TYPE_TEXT_MAX + strlen("\"\",")));
 
-    if (text == NULL)
+    if (to == NULL)
         return;
-    size_t len = type_print(type, &value, text);
-    if (p->spelling == PACKED_SHORT && !is_key)
-        len = shorten(type, text, len);
-    if (is_key || !type_json_is_bare(type) || !type_is_digit(text[len - 1])) {
-        memmove(text + 1, text, len);
-        text[0] = text[len + 1] = '"';
-        len += strlen("\"\"");
+    memcpy(aligned, values.data, values.len);
+    for (uint32_t i = 0; i < count; i++)
+        ends[i] = (uint8_t *)texts[i];
+    type_print_column(type, aligned, count, '\0', ends);
+    for (uint32_t i = 0; i < count; i++) {
+        size_t len = (size_t)((char *)ends[i] - texts[i]) - 1;
+
+        if (p->spelling == PACKED_SHORT && !is_key)
+            len = shorten(type, texts[i], len);
+        const bool is_quoted = !is_bare || !type_is_digit(texts[i][len - 1]);
+
+        *to = '"';
+        to += is_quoted;
+        memcpy(to, texts[i], TYPE_TEXT_MAX); /* a constant size needs no call */
+        to += len;
+        *to = '"';
+        to += is_quoted;
+        *to++ = ',';
     }
-    p->out->len = (size_t)((uint8_t *)text - p->out->data) + len;
+    p->out->len = (size_t)(to - p->out->data) - strlen(",");
+}
+
+/* Prints the next `count` elements of a dense ARRAY, or as many as a tile has. Returns how many. */
+static uint32_t print_tile(const struct printer *p, struct packed_item *array, uint32_t count)
+{
+    struct slice values = {0};
+
+    count = MIN(count, TILE_VALUES);
+    TG_CHECK(packed_take(&array->bytes, (size_t)count * PACKED_WIDTHS[array->dense_tag], &values));
+    print_fixed(p, array->dense_tag, values, count, false);
+    return count;
 }
 
 static bool print_scalar(const struct printer *p, const struct packed_item *item, bool is_key)
@@ -69,7 +102,7 @@ static bool print_scalar(const struct printer *p, const struct packed_item *item
     if (item->tag == PACKED_STRING)
         json_append_string(p->out, item->bytes);
     else if (PACKED_WIDTHS[item->tag] > 0)
-        print_fixed(p, item, is_key);
+        print_fixed(p, item->tag, item->bytes, 1, is_key);
     else if (item->tag == PACKED_NULL && !is_key)
         buf_append_str(p->out, "null");
     else
@@ -102,13 +135,18 @@ static bool print_item(struct printer *p, struct packed_item *item, unsigned dep
 
     print_char(out, item->tag == PACKED_ARRAY ? '[' : '{');
     const size_t first = out->len;
-    for (uint32_t i = 0; ok && i < item->count && out->len <= p->len_max; i++) {
+    for (uint32_t i = 0; ok && i < item->count && out->len <= p->len_max;) {
         const size_t start = out->len;
         struct packed_item member;
 
         if (start > first)
             print_char(out, ',');
-        ok = print_label(p, item->tag) && packed_read_member(&p->rest, item, &member) &&
+        if (item->dense_tag != 0) {
+            i += print_tile(p, item, item->count - i);
+            continue;
+        }
+        i++;
+        ok = print_label(p, item->tag) && packed_read(&p->rest, &member) &&
              print_item(p, &member, depth + 1);
         if (ok && omits_nulls && member.tag == PACKED_NULL)
             out->len = start;
