@@ -787,6 +787,19 @@ def test_nested_values_between_versions(release, cluster):
         assert c.leader().metric("tidegate_comparison_mismatches_total") == 0
 
 
+def test_new_format_needs_a_new_participant(release, cluster):
+    c = cluster(1, 1, programs=release)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    c.coordinators[0].stop()
+    c.coordinators[0].programs = tide.BIN
+    c.coordinators[0].start()
+    c.wait_healthy()
+    path = "/api/query/default_cluster/d?format=arrow"
+    response = tide.request(c.address(), "POST", path, json.dumps({"stmt": "SELECT * FROM t"}))
+    assert "upgrade all nodes" in response.text()
+
+
 def test_sql_means_the_same_on_both_versions(release, cluster):
     """A statement gives the same rows wherever it runs."""
     c = cluster(3, 2, programs=release)

@@ -470,12 +470,29 @@ static void check_participant(void *data)
         rpc_client_expire(client, call->is_select ? on_participant_reply : on_pinged, call);
 }
 
+static bool knows_encoding(const struct sql_call *call, node_id node)
+{
+    const enum sql_encoding encoding = call->open.session.encoding;
+
+    if (encoding != SQL_ROWS_ARROW && encoding != SQL_ROWS_CSV)
+        return true;
+    const struct participant_info *info =
+        participants_find(&frontend_state(call->frontend)->participants, node);
+
+    return info == NULL || level_has(info->feature_level, FEATURE_SAFE_DEFAULTS);
+}
+
 static void on_backend(struct backend_wait *wait, const struct backend *backend)
 {
     struct sql_call *call = (struct sql_call *)wait;
 
     if (backend == NULL)
         sql_fail(&call->ctx, TG_UNREACHABLE, "no participant is alive");
+    else if (!knows_encoding(call, backend->node))
+        sql_fail(&call->ctx, TG_UNSUPPORTED,
+                 "participant %u is of an earlier release, which cannot return this format; "
+                 "upgrade all nodes, or omit the parameter format",
+                 (unsigned)backend->node);
     else
         call->backend = *backend;
     if (finish_if_stopped(call))
