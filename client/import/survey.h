@@ -41,15 +41,16 @@ struct survey {
     const struct survey_options *options;
     struct column_list *table;
     struct load_source *source;
-    struct buf text;  /* the window */
-    size_t at;        /* start of its unread part */
-    bool ended;       /* the window reaches the end of the input */
-    uint64_t lines;   /* lines before the window */
-    uint64_t offset;  /* bytes before the window */
-    bool is_arrow;    /* its reader limits the window */
-    bool checks_utf8; /* survey_read calls survey_check_utf8 */
-    size_t checked;   /* bytes of the window that have passed */
-    uint64_t skip;    /* bytes at the start of the input that are not to be sent */
+    struct buf text;        /* the window */
+    size_t at;              /* start of its unread part */
+    bool ended;             /* the window reaches the end of the input */
+    uint64_t lines;         /* lines before the window */
+    uint64_t offset;        /* bytes before the window */
+    bool is_arrow;          /* its reader limits the window */
+    bool checks_utf8;       /* survey_read calls survey_check_utf8 */
+    size_t checked;         /* bytes of the window that have passed */
+    uint64_t skip;          /* bytes at the start of the input that are not to be sent */
+    uint64_t skipped_lines; /* in those bytes */
     struct survey_fields fields;
     struct json_key *keys;    /* a hash table, only during survey_json */
     uint64_t compared_names;  /* to find those keys; a count of work, for tests */

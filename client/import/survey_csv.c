@@ -481,6 +481,8 @@ static void describe(struct survey *s, const struct csv_format *format, bool has
         buf_printf(s->headers, "%02x", format->column.bytes[i]);
     buf_append_str(s->headers,
                    format->line.bytes[0] == '\r' ? "\r\nline_delimiter: \\x0d\r\n" : "\r\n");
+    if (s->skipped_lines > 0)
+        buf_printf(s->headers, "line_offset: %" PRIu64 "\r\n", s->skipped_lines);
     buf_append_str(s->description, "CSV, separator '");
     load_text_print_separator(&format->column, s->description);
     buf_append_str(s->description, "'");
@@ -493,6 +495,13 @@ static void describe(struct survey *s, const struct csv_format *format, bool has
         buf_append_str(s->description, ", escape '\\'");
     }
     buf_append_str(s->description, has_header ? ", with header" : ", no header");
+}
+
+/* The input is to be sent from this byte of the window on. */
+static void leave_out(struct survey *s, size_t at)
+{
+    s->skip = s->offset + at;
+    s->skipped_lines = survey_line_number(s, at) - 1;
 }
 
 /* Titles need not follow the file's quoting, so these are physical lines. */
@@ -539,7 +548,7 @@ int survey_csv(struct survey *s)
     if (err != 0)
         return err;
     if (s->options->skip_lines > 0)
-        s->skip = s->offset + s->at;
+        leave_out(s, s->at);
     for (;;) {
         if ((err = choose_dialect(s, &format)) != 0)
             return err;
@@ -562,7 +571,7 @@ int survey_csv(struct survey *s)
     /* The server would compare the names in a line that is to be skipped with the columns. */
     if (first_line == FIRST_LINE_SKIP ||
         (first_line == FIRST_LINE_NAMES && (s->skip > 0 || s->options->header_lines > 1)))
-        s->skip = s->offset + after_first;
+        leave_out(s, after_first);
     if (!s->options->own_columns)
         err = name_fields(s, &format, &first, first_line == FIRST_LINE_NAMES);
     if (err == 0)

@@ -110,6 +110,7 @@ paths:
           description: Lists the changed values by column in the response
           schema: {type: boolean}
         - {name: file_name, in: header, description: Percent-encoded; names the input in reports of bad rows, schema: {type: string}}
+        - {name: line_offset, in: header, description: Added to the line numbers in reports of bad rows, schema: {type: integer}}
         - {name: report_shared_keys, in: header, description: Adds NumberMergedRows and SharedKey to the response, schema: {type: boolean}}
         - {name: all_columns, in: header, description: Refuses Arrow or Parquet input that lacks a column of a UNIQUE table, schema: {type: boolean}}
         - {name: replayable, in: header, description: With txn_id; the load does not count among the other_loads of an abort, schema: {type: boolean}}

@@ -32,7 +32,7 @@ struct reader {
 static bool describes_attempt(const char *name)
 {
     return strcmp(name, "timeout") == 0 || strcmp(name, "comment") == 0 ||
-           strcmp(name, "file_name") == 0;
+           strcmp(name, "file_name") == 0 || strcmp(name, "line_offset") == 0;
 }
 
 /* Returns the value of a header, or NULL if it is absent or empty. Adds it to headers_hash. */
@@ -260,6 +260,21 @@ static void read_file_name(const struct reader *r)
     buf_close(&name);
 }
 
+static int read_line_offset(const struct reader *r)
+{
+    const char *text = header(r, "line_offset");
+    int64_t lines = 0;
+    const int err = text != NULL ? parse_int(r, "line_offset", text, &lines) : 0;
+
+    if (err != 0)
+        return err;
+    if (lines < 0)
+        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "Invalid 'line_offset': %lld",
+                       (long long)lines);
+    r->options->line_offset = (uint64_t)lines;
+    return 0;
+}
+
 static int read_limits(const struct reader *r)
 {
     struct load_options *o = r->options;
@@ -280,6 +295,8 @@ static int read_limits(const struct reader *r)
                            ratio);
     }
     read_file_name(r);
+    if (read_line_offset(r) != 0)
+        return TG_INVALID;
     o->report_conversions = header_bool(r, "report_conversions");
     o->report_shared_keys = header_bool(r, "report_shared_keys");
     o->needs_all_columns = header_bool(r, "all_columns");

@@ -110,6 +110,7 @@ struct load_options {
     bool is_sql; /* integers are rounded, and declared lengths hold; not a header */
     const struct auto_own *own_keys; /* of its SQL transaction, or NULL; borrowed; not a header */
     char file_name[256];             /* only for reports of bad rows; may be truncated */
+    uint64_t line_offset;            /* for the same: the lines of the file before the body */
     bool report_conversions;
     bool report_shared_keys;
     bool needs_all_columns; /* of a UNIQUE table, in each Arrow schema */

@@ -973,6 +973,7 @@ static int run_stages(struct load_pipeline *pipeline)
     error_log_init(&pipeline->log, pipeline->context->errors);
     if (pipeline->options->file_name[0] != '\0')
         error_log_begin_file(&pipeline->log, pipeline->options->file_name);
+    pipeline->log.batch.first_line = pipeline->options->line_offset;
     pipeline->log.is_probe = pipeline->on_loop; /* a bad row ends the attempt */
     pipeline->log.reject = pipeline->request->reject;
     pipeline->log.reject_data = pipeline->request->data;
