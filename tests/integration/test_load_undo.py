@@ -8,9 +8,11 @@ import json
 import os
 import subprocess
 
+import pyarrow as pa
 import pytest
 
 import tide
+import tidegate
 from export_history import DatabaseExport, Export
 from iceberg_table import canonical
 from lossy_proxy import LossyProxy
@@ -91,6 +93,64 @@ def test_rejected_file_does_not_decide_the_types(db):
     assert "Loaded 1 row" in db.load("id,price\n1,2.5\n", "--create")
     assert "`price` decimal" in db.definition().lower()
     db.sql("RECOVER TABLE t AS rejected")
+
+
+def reject_loads(db, *rows, between=None):
+    """Loads each row with create and evolve, in one transaction that then fails."""
+    with tidegate.connect(db.c.address()) as client, pytest.raises(ZeroDivisionError):
+        with client.transaction(db.name) as txn:
+            for row in rows:
+                txn.load("t", pa.Table.from_pylist([row]), create=True, evolve=True)
+                if between and row is rows[0]:
+                    db.sql(between)
+            raise ZeroDivisionError
+
+
+def test_all_statements_of_a_transaction_are_undone(db):
+    rows = {"k": 2, "a": "x"}, {"k": 3, "b": "y"}, {"k": 4, "c": "z"}
+    reject_loads(db.create(), *rows)
+    assert db.sql("SHOW TABLES") == []
+    db.load("k\n1\n", "--create")
+    before = db.definition()
+    for _ in range(2):
+        reject_loads(db, *rows)
+        assert db.definition() == before
+    db.load("k,a,b\n2,5,6\n", "--evolve")
+    assert db.sql("SELECT * FROM t ORDER BY k") == [[1, None, None], [2, 5, 6]]
+
+
+def test_rows_between_two_statements_keep_the_first(db):
+    db.load("k\n1\n", "--create")
+    insert = "INSERT INTO t (k, a) VALUES (9, 'theirs')"
+    reject_loads(db, {"k": 2, "a": "x"}, {"k": 3, "b": "y"}, between=insert)
+    assert db.sql("SELECT * FROM t ORDER BY k") == [[1, None], [9, "theirs"]]
+
+
+def test_several_rejected_files_leave_nothing(db):
+    other = db.folder / "other.csv"
+    other.write_text("k,b\n3,y\n")
+    rejected = "k,a\n2,x\n", str(other), "--create", "--evolve"
+    db.rejected(*rejected)
+    assert db.sql("SHOW TABLES") == []
+    db.load("k\n1\n", "--create")
+    before = db.definition()
+    assert "Undid the ALTER TABLE" in db.rejected(*rejected)
+    assert db.definition() == before
+
+
+@pytest.mark.parametrize(
+    "head, flags",
+    [
+        ("title\nid,s,n\n", ["--skip-lines", "1"]),
+        ("title\n\n", ["--skip-lines", "2", "--first-line", "data"]),
+        ('id,s,n\n"two\nlines",text,count\n', ["--header-lines", "2"]),
+        ("a,b,c\n", ["--first-line", "skip"]),
+    ],
+)
+def test_line_of_a_bad_row_counts_skipped_lines(db, head, flags):
+    db.create().sql("CREATE TABLE t (id INT, s STRING, n INT)")
+    text = head + "1,a,1\n3,c,oops\n"
+    assert f"line {len(text.splitlines())}: " in db.load(text, *flags, status=1)
 
 
 def test_rejected_file_does_not_widen_the_table(db):

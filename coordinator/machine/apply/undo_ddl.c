@@ -24,7 +24,11 @@ static int check_unchanged(const struct table *table, const struct command_undo_
 {
     if (table->id != command->id)
         return tg_fail(msg, TG_CONFLICT, "another table has the name %s now", table->name);
-    if (table->committed != command->version)
+    /* A restore takes back only the latest version. */
+    const bool needs_restore =
+        command->version > 0 && !table_is_extended_by(table, command->version);
+    if (needs_restore ? table->committed != command->version
+                      : !table_is_unchanged_since(table, command->version))
         return tg_fail(msg, TG_CONFLICT,
                        "table %s has changed: its version is %" PRIu64 ", not %" PRIu64,
                        table->name, table->committed, command->version);
@@ -89,7 +93,7 @@ static int undo_create(struct state *state, const struct table *table,
 {
     struct command_name drop = {.recycle_s = command->recycle_s};
 
-    TG_CHECK(table->committed == 0);
+    TG_CHECK(table_is_unchanged_since(table, 0));
     if (has_attachments(state, table))
         return tg_fail(&result->msg, TG_CONFLICT,
                        "table %s has a savepoint, a hold or a writer's declaration", table->name);
@@ -98,23 +102,23 @@ static int undo_create(struct state *state, const struct table *table,
     return apply_drop_table(state, &drop, result);
 }
 
-/* Whether somebody relies on reading the latest version with the same columns later. */
-static bool is_latest_saved(const struct table *table)
+/* Whether somebody relies on reading that version with the same columns later. */
+static bool is_saved(const struct table *table, version_t version)
 {
     const struct table_retention *retention = &table->retention;
 
     for (uint32_t i = 0; i < retention->hold_count; i++)
-        if (retention->holds[i].for_backup && retention->holds[i].version == table->committed)
+        if (retention->holds[i].for_backup && retention->holds[i].version == version)
             return true;
-    return savepoint_of_version(retention, table->committed) != NULL;
+    return savepoint_of_version(retention, version) != NULL;
 }
 
-static bool is_latest_exported(const struct state *state, const struct table *table)
+static bool is_exported(const struct state *state, const struct table *table, version_t version)
 {
     for (uint32_t i = 0; i < table->retention.hold_count; i++) {
         const struct job *job = export_with_hold(state, &table->retention.holds[i]);
 
-        if (job != NULL && job->lake.progress.version == table->committed)
+        if (job != NULL && job->lake.progress.version >= version)
             return true;
     }
     return false;
@@ -122,17 +126,20 @@ static bool is_latest_exported(const struct state *state, const struct table *ta
 
 /* The undo makes a version without rows, so that exports follow it. Iceberg cannot narrow a type
  * without rewriting all files, so wider types stay once they are exported. */
-static int undo_extension(struct state *state, struct table *table, struct apply_result *result)
+static int undo_extension(struct state *state, struct table *table, version_t version,
+                          struct apply_result *result)
 {
-    if (is_latest_saved(table))
-        return tg_fail(&result->msg, TG_CONFLICT,
-                       "a savepoint or a backup has version %" PRIu64 " of table %s",
-                       table->committed, table->name);
+    for (version_t later = version; later <= table->committed; later++)
+        if (is_saved(table, later))
+            return tg_fail(&result->msg, TG_CONFLICT,
+                           "a savepoint or a backup has version %" PRIu64 " of table %s", later,
+                           table->name);
     const int err = txn_check_unpublished(state, table, &result->msg);
     if (err != 0)
         return err;
-    undone_alter_remove(table, table_restore_narrows(table, table->committed - 1) &&
-                                   is_latest_exported(state, table));
+    undone_alter_remove(table, version,
+                        table_restore_narrows(table, version - 1) &&
+                            is_exported(state, table, version));
     state->read_epoch++;
     struct txn *txn = txn_commit_statement(state, table, "undo_alter", false);
     txn->tables[0].truncate = false;
@@ -174,6 +181,6 @@ int apply_undo_ddl(struct state *state, const struct command_undo_ddl *command,
     if (drops)
         return undo_create(state, table, command, result);
     return state_has(state, FEATURE_SAFE_DEFAULTS) && table_is_extended_by(table, command->version)
-               ? undo_extension(state, table, result)
+               ? undo_extension(state, table, command->version, result)
                : restore_previous(state, command, result);
 }

@@ -43,6 +43,18 @@ bool table_is_extended_by(const struct table *table, version_t version)
            before->ignores_unknown_fields == after->ignores_unknown_fields;
 }
 
+/* Each schema id above the current one is from a statement that was removed since the table got its schema,
+ * and that made two versions with its undo. A recovery skips PAST_SCHEMAS_MAX ids, which spoils the count. */
+bool table_is_unchanged_since(const struct table *table, version_t version)
+{
+    const struct schema_history *history = &table->history;
+    const version_t altered = history->count > 0 ? history->list[history->count - 1].until : 0;
+    const uint64_t removed = MAX(history->undone_id, table->schema.id) - table->schema.id;
+
+    return version == table->committed || (version == altered && removed < PAST_SCHEMAS_MAX &&
+                                           version + 2 * removed == table->committed);
+}
+
 static int compare_ids(const void *a, const void *b)
 {
     const struct undone_column *x = a, *y = b;
@@ -100,7 +112,10 @@ int undone_alter_renumber(const struct table *table, struct schema *draft, struc
  * has called expired, as it does for one that the statement skipped. */
 static uint32_t first_free_id(const struct table *table, const struct schema *before)
 {
-    const bool has_recovered = table->schema.id != MAX(before->id, table->history.undone_id) + 1;
+    const uint32_t undone_id = table->history.undone_id;
+    const bool has_recovered = undone_id > table->schema.id /* a later statement was removed */
+                                   ? table->schema.id - before->id >= PAST_SCHEMAS_MAX
+                                   : table->schema.id != MAX(before->id, undone_id) + 1;
     uint32_t id = table->schema.next_column_id;
 
     while (!has_recovered && id > before->next_column_id &&
@@ -130,17 +145,17 @@ static void note_undone(struct schema_history *history, const struct schema *sch
     qsort(history->undone, history->undone_count, sizeof *history->undone, compare_ids);
 }
 
-void undone_alter_remove(struct table *table, bool keeps_changes)
+void undone_alter_remove(struct table *table, version_t version, bool keeps_changes)
 {
     struct schema_history *history = &table->history;
 
-    TG_CHECK(table_is_extended_by(table, table->committed));
+    TG_CHECK(table_is_extended_by(table, version) && table_is_unchanged_since(table, version));
     const struct schema *before = &history->list[history->count - 1].schema;
     const uint32_t first_free = first_free_id(table, before);
     struct schema schema = *before;
 
     note_undone(history, &table->schema, first_free);
-    history->undone_id = table->schema.id;
+    history->undone_id = MAX(history->undone_id, table->schema.id);
     if (keeps_changes) {
         table_draft_schema(table, &table->schema, &schema);
         for (uint32_t i = schema.column_count; i-- > 0;)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Takes an ALTER TABLE that only added and widened columns out of a table's history, if no rows have
  * followed it. The table is then as if the statement had changed nothing, so a rejected file can be
- * tried any number of times. Since feature level 6.
+ * tried any number of times. Several statements can be taken out, the last one first. Since feature
+ * level 6.
  *
  * A read that began at the statement's version may go on for any time with the undone columns, and
  * must find NULL in them. So their ids return only for columns of the same type without an initial
@@ -17,14 +18,16 @@ bool table_is_altered_by(const struct table *table, version_t version);
 /* Whether that statement also kept every column and name, the TTL and the rules for writers, as those
  * of `tidegate load --evolve` do. */
 bool table_is_extended_by(const struct table *table, version_t version);
+/* Whether the table has that version, and all later ones are from removed statements and their undos. */
+bool table_is_unchanged_since(const struct table *table, version_t version);
 
 /* ---- Modification, for coordinator/machine/apply ---- */
 
 /* Moves the new columns of a draft past the undone ids that do not suit them. Returns 0, or TG_REFUSED
  * if too few ids are left. */
 int undone_alter_renumber(const struct table *table, struct schema *draft, struct tg_errmsg *msg);
-/* Removes the effect of the latest version, for which table_is_extended_by must hold. With
+/* Removes the effect of a version for which table_is_extended_by and table_is_unchanged_since hold. With
  * `keeps_changes`, it removes only the new columns. */
-void undone_alter_remove(struct table *table, bool keeps_changes);
+void undone_alter_remove(struct table *table, version_t version, bool keeps_changes);
 
 #endif

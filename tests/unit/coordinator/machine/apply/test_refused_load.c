@@ -203,6 +203,25 @@ static void test_a_recovery_skips_the_undone_ids(void **unused)
     state_builder_close(&b); /* its log lacks the skip */
 }
 
+static void test_statements_are_undone_in_reverse_order(void **unused)
+{
+    (void)unused;
+    for (int attempt = 0; attempt < 3; attempt++) {
+        alter("ADD COLUMN x INT");
+        const struct command first = undo_latest();
+        alter("ADD COLUMN y STRING");
+        const uint32_t last_schema = table()->schema.id;
+        assert_int_equal(state_builder_apply(&b, &first), TG_CONFLICT);
+        undo();
+        apply(&first);
+        assert_int_equal(state_builder_apply(&b, &first), TG_CONFLICT);
+        assert_int_equal(table()->history.count, 0);
+        assert_int_equal(table()->history.undone_id, last_schema);
+        assert_int_equal(table()->schema.next_column_id, 3);
+    }
+    assert_int_equal(check_revert(), 0);
+}
+
 static void test_a_savepoint_keeps_its_columns(void **unused)
 {
     (void)unused;
@@ -354,6 +373,7 @@ int main(void)
         TEST(test_an_id_returns_only_for_what_its_readers_expect),
         TEST(test_an_id_that_replicas_may_delete_does_not_return),
         cmocka_unit_test_setup(test_a_recovery_skips_the_undone_ids, setup),
+        TEST(test_statements_are_undone_in_reverse_order),
         TEST(test_a_savepoint_keeps_its_columns),
         TEST(test_the_undo_of_a_drop_is_a_restore),
         cmocka_unit_test(test_a_revert_crosses_the_undo_of_level_5),
