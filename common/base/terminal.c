@@ -50,6 +50,7 @@ bool terminal_is_plain(struct slice text)
 /* The lock of `stream` protects the last three members. */
 struct guard {
     int fd;
+    bool is_terminal;
     FILE *stream, *unguarded;
     bool is_exact;
     uint8_t held[CHAR_BYTES_MAX]; /* the start of a character that the last write has cut */
@@ -113,7 +114,7 @@ static ssize_t write_guarded(void *data, const char *bytes, size_t len)
 {
     struct guard *guard = data;
 
-    if (guard->is_exact)
+    if (guard->is_exact && !guard->is_terminal)
         return write_all(guard->fd, bytes, len) ? (ssize_t)len : 0;
     for (size_t at = 0; at < len; at += PIECE_BYTES)
         if (!write_escaped(guard, bytes + at, MIN(len - at, PIECE_BYTES)))
@@ -131,7 +132,8 @@ static FILE *open_guard(struct guard *guard, FILE *unguarded, int buffering)
 
 void terminal_guard_streams(void)
 {
-    stdout = open_guard(&output, stdout, isatty(STDOUT_FILENO) ? _IOLBF : _IOFBF);
+    output.is_terminal = isatty(STDOUT_FILENO);
+    stdout = open_guard(&output, stdout, output.is_terminal ? _IOLBF : _IOFBF);
     stderr = open_guard(&errors, stderr, _IONBF);
 }
 

@@ -21,7 +21,8 @@ bool terminal_is_plain(struct slice text);
 /* Replaces stdout and stderr with streams that escape what they get, as TERMINAL_LINES. They have no fileno.
  * Call it first in main. */
 void terminal_guard_streams(void);
-/* Whether stdout passes on all bytes, for data such as CSV and JSON. Returns the previous setting. */
+/* Whether stdout passes on all bytes to a pipe or file, for data such as CSV and JSON. A terminal still gets
+ * escapes, which in a JSON string stand for the same characters. Returns the previous setting. */
 bool terminal_set_exact(bool is_exact);
 /* The stream behind stdout or stderr, for a line editor. */
 FILE *terminal_unguarded(FILE *stream);

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Users' text cannot control a terminal, data stays exact, and new names can be shown."""
 
+import contextlib
 import json
 import os
+import pty
 import re
 import subprocess
 
@@ -68,6 +70,32 @@ def test_data_stays_exact(c):
     assert f'"{TEXT}"' in output(c, "scan", "d.t", "--format", "csv")
     for arguments in ["sql", "--json", select], ["scan", "d.t"], ["get", "d.t", 1]:
         assert TEXT[-4:] in output(c, *arguments)
+
+
+def on_terminal(c, *arguments):
+    """The output must fit into the terminal's buffer."""
+    ours, theirs = pty.openpty()
+    command = [os.path.join(tide.BIN, "tidegate"), *map(str, arguments), "--url", c.address()]
+    with open(ours, "rb", 0) as screen:
+        with open(theirs, "wb", 0) as device:
+            subprocess.run(command, stdout=device, check=True, timeout=tide.DEADLINE_S)
+        seen = b""
+        with contextlib.suppress(OSError):  # EIO after the last byte
+            while piece := screen.read(4096):
+                seen += piece
+    return seen.decode().replace("\r\n", "\n")
+
+
+def test_data_has_escapes_on_a_terminal(c):
+    select = "SELECT v FROM d.t ORDER BY k"
+    assert on_terminal(c, "sql", "--csv", select) == f'v\n"{SHOWN}"\n"two\nlines"\n'
+    assert f'"{SHOWN}"\n' in on_terminal(c, "scan", "d.t", "--format", "csv")
+    for arguments in ["scan", "d.t", "--key-order"], ["changes", "d.t"], ["get", "d.t", 1]:
+        shown = on_terminal(c, *arguments)
+        assert not INVISIBLE.search(shown), arguments
+        assert TEXT in [json.loads(line).get("v") for line in shown.splitlines()], arguments
+    shown = on_terminal(c, "sql", "--json", select)
+    assert not INVISIBLE.search(shown) and json.loads(shown)["data"][0] == [TEXT]
 
 
 def test_characters_stay_whole_in_long_output(c):
