@@ -227,7 +227,7 @@ static const char *reserved_header(const struct string_list *headers)
         "compression", "columns",    "column_separator", "line_delimiter",   "row_delimiter",
         "enclose",     "skip_lines", "skip_header",      "jsonpaths",        "json_root",
         "timezone",    "time_zone",  "overwrite",        "max_filter_ratio", "exact",
-        "digest"};
+        "digest",      "line_offset"};
 
     for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++) {
         int index = find_header(headers, reserved[i]);
@@ -302,10 +302,12 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
         return cli_usage_error(usage, "--lenient excludes --strict and --allow-rounding");
     for (size_t i = 0; i < f->files.checks.count; i++) {
         const char *query = f->files.checks.items[i];
+        char shown[LOAD_CHECK_SHOWN_BYTES];
         struct tg_errmsg msg = {0};
 
         if (load_check_validate(f->connect.db, f->files.table, query, &msg) != 0)
-            return cli_usage_error(usage, "--check '%s': %s", query, msg.text);
+            return cli_usage_error(usage, "--check '%s': %s", load_check_shorten(query, shown),
+                                   msg.text);
     }
     if (f->files.if_unchanged && (f->files.checks.count == 0 || f->files.two_phase))
         return cli_usage_error(usage, "--if-unchanged needs --check; with --two-phase, give it to "

@@ -12,6 +12,7 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/random.h"
+#include "common/base/utf8.h"
 #include "sql/select/statement.h"
 
 enum {
@@ -134,18 +135,31 @@ static int judge(struct client *client, const struct destination *d, const char 
     return err;
 }
 
+const char *load_check_shorten(const char *query, char shown[LOAD_CHECK_SHOWN_BYTES])
+{
+    const size_t len = strlen(query);
+
+    if (len < LOAD_CHECK_SHOWN_BYTES)
+        return query;
+    const size_t kept = utf8_prefix_len(query, len, LOAD_CHECK_SHOWN_BYTES - sizeof "...");
+    memcpy(shown, query, kept);
+    strcpy(shown + kept, "...");
+    return shown;
+}
+
 static int run_check(struct client *client, struct destination *d, const char *query, bool is_quiet)
 {
     struct json_doc *doc = NULL;
     const struct json_value *result = NULL;
     struct tg_errmsg msg = {0};
+    char shown[LOAD_CHECK_SHOWN_BYTES];
     const int err = judge(client, d, query, &doc, &result, &msg);
 
     if (err == 0 && !is_quiet)
-        printf("Check passed: %s\n", query);
+        printf("Check passed: %s\n", load_check_shorten(query, shown));
     fflush(stdout);
     if (err != 0 && err != TG_CANCELED)
-        fprintf(stderr, "Check failed: %s\n  %s\n", query, msg.text);
+        fprintf(stderr, "Check failed: %s\n  %s\n", load_check_shorten(query, shown), msg.text);
     if (result != NULL)
         table_print_sample(result, SAMPLE_ROWS, stderr);
     json_doc_close(doc);

@@ -18,4 +18,8 @@ int load_check_validate(const char *db, const char *table, const char *query,
 int load_check_run(struct destination *destination, const struct client_options *options,
                    const struct string_list *queries, bool is_quiet, const char **failed);
 
+enum { LOAD_CHECK_SHOWN_BYTES = 400 };
+/* Returns the query for a message: itself, or its start and "..." in `shown`. */
+const char *load_check_shorten(const char *query, char shown[LOAD_CHECK_SHOWN_BYTES]);
+
 #endif

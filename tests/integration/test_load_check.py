@@ -73,6 +73,11 @@ def test_checks_see_the_table_with_the_load(c):
     )
     assert (keys(c), waiting(c)) == ([1], [])
 
+    long = f"{NEGATIVE} AND k NOT IN ({', '.join(map(str, range(10, 2000)))})"
+    for query, status in (long, 1), (f"{long} oops", 2):
+        output = tool(c, "load", "d.t", "bad.csv", "--check", query, status=status)
+        assert long[:300] in output and "..." in output and long[:500] not in output
+
     # A refused load has not used up the labels of its files.
     good = "load", "d.t", "good.csv", "more.csv", *checks, "--if-unchanged"
     assert tool(c, *good).count("Check passed") == 2
