@@ -658,11 +658,11 @@ static int probe(struct client *client, struct tg_errmsg *msg)
         if (strtoul(level, NULL, 10) >= FEATURE_LEVEL_MAX)
             client->checks_release = false;
         else
-            err = tg_fail(msg, TG_INVALID,
-                          "the cluster at %s has a node of an earlier release than this "
-                          "client's, " TIDEGATE_VERSION
-                          "; upgrade the cluster first, or use a client of its release",
-                          client->request.peer);
+            err = tg_fail(
+                msg, TG_INVALID,
+                "this client has release " TIDEGATE_VERSION ", but the cluster at %s has an "
+                "older node; upgrade the cluster first, or use a client of the cluster's release",
+                client->request.peer);
     }
     http_reply_close(&reply);
     return err;

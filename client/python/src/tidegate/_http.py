@@ -157,8 +157,8 @@ class Transport:
             raise
         if int(response.headers.get("X-Tidegate-Supported-Level", 0)) < FEATURE_LEVEL:
             raise RequestError(
-                f"the cluster at {self.urls[self._current]} has a node of an earlier release than "
-                "this client's; upgrade the cluster first, or use a client of its release"
+                f"this client is newer than a node of the cluster at {self.urls[self._current]}; "
+                "upgrade the cluster first, or use a client of the cluster's release"
             )
         self._knows_release = True
 
