@@ -42,13 +42,8 @@ void vector_recycle(struct vector *vector)
     vector_clear(vector);
 }
 
-static int grow_rows(struct vector *vector, uint64_t needed)
+static int set_row_capacity(struct vector *vector, uint64_t capacity)
 {
-    uint64_t capacity = vector->capacity == 0 ? VECTOR_ROWS_MIN : vector->capacity;
-    while (capacity < needed)
-        capacity += capacity / 2;
-    if (capacity > VECTOR_ROWS_MAX)
-        capacity = VECTOR_ROWS_MAX;
     if (vector->width > 0) {
         uint8_t *fixed = memory_realloc(vector->fixed, capacity * vector->width + VECTOR_SLACK);
         if (fixed == NULL)
@@ -71,18 +66,43 @@ static int grow_rows(struct vector *vector, uint64_t needed)
     return 0;
 }
 
-static int grow_bytes(struct vector *vector, size_t needed)
+static int set_byte_capacity(struct vector *vector, size_t capacity)
 {
-    size_t capacity =
-        vector->bytes_capacity < VECTOR_BYTES_MIN ? VECTOR_BYTES_MIN : vector->bytes_capacity;
-    while (capacity < needed + VECTOR_SLACK)
-        capacity += capacity / 2;
     uint8_t *bytes = memory_realloc(vector->bytes, capacity);
     if (bytes == NULL)
         return TG_NOMEM;
     vector->bytes = bytes;
     vector->bytes_capacity = capacity;
     return 0;
+}
+
+static int grow_rows(struct vector *vector, uint64_t needed)
+{
+    uint64_t capacity = vector->capacity < VECTOR_ROWS_MIN ? VECTOR_ROWS_MIN : vector->capacity;
+    while (capacity < needed)
+        capacity += capacity / 2;
+    return set_row_capacity(vector, capacity > VECTOR_ROWS_MAX ? VECTOR_ROWS_MAX : capacity);
+}
+
+static int grow_bytes(struct vector *vector, size_t needed)
+{
+    size_t capacity =
+        vector->bytes_capacity < VECTOR_BYTES_MIN ? VECTOR_BYTES_MIN : vector->bytes_capacity;
+    while (capacity < needed + VECTOR_SLACK)
+        capacity += capacity / 2;
+    return set_byte_capacity(vector, capacity);
+}
+
+int vector_init_copy(struct vector *vector, const struct vector *from, uint32_t begin,
+                     uint32_t count)
+{
+    vector_init(vector, from->type);
+    if (count == 0)
+        return 0;
+    int err = set_row_capacity(vector, count);
+    if (err == 0 && vector->width == 0)
+        err = set_byte_capacity(vector, vector_range_bytes(from, begin, count) + VECTOR_SLACK);
+    return err != 0 ? err : vector_append_range(vector, from, begin, count);
 }
 
 int vector_reserve(struct vector *vector, uint32_t rows, size_t bytes)

@@ -29,6 +29,10 @@ struct vector {
 enum { VECTOR_ROWS_MAX = 16 * 1024 * 1024, VECTOR_BYTES_MAX = 1 << 30 };
 
 void vector_init(struct vector *vector, struct column_type type);
+/* Makes a vector of rows [begin, begin+count) of from, with no room for more. Returns 0 or TG_NOMEM; close it
+ * in either case. */
+int vector_init_copy(struct vector *vector, const struct vector *from, uint32_t begin,
+                     uint32_t count);
 void vector_close(struct vector *vector);
 void vector_clear(struct vector *vector); /* rows = 0; keeps the memory */
 /* Like vector_clear, but frees the space of long values if the rows needed little of it. Otherwise each column

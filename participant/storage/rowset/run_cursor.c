@@ -24,10 +24,7 @@
 #include "common/catalog/row_key.h"
 #include "common/types/type_widen.h"
 
-enum {
-    EXCERPTS_PER_BLOCK = 64, /* bounds the repeated reads, as far as memory allows */
-    VECTOR_BYTES_MIN = 1024  /* about what a vector allocates for its first row */
-};
+enum { EXCERPTS_PER_BLOCK = 64 }; /* bounds the repeated reads, as far as memory allows */
 
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
                      const struct run_plan *plan, version_t version, uint32_t load,
@@ -629,12 +626,11 @@ static uint32_t excerpt_rows_wanted(const struct run_cursor *run)
 static uint32_t excerpt_rows(const struct run_cursor *run)
 {
     const struct run_plan *plan = run->plan;
-    const uint64_t overhead = (uint64_t)(plan->column_count - plan->key_count) * VECTOR_BYTES_MIN;
-    const uint64_t bytes_max = plan->excerpt_bytes_max - MIN(plan->excerpt_bytes_max, overhead);
     const uint32_t left = run->rows - run->row;
     const uint32_t usual = run_cursor_fitting(run, left, plan->excerpt_bytes);
 
-    return run_cursor_fitting(run, MIN(left, MAX(usual, excerpt_rows_wanted(run))), bytes_max);
+    return run_cursor_fitting(run, MIN(left, MAX(usual, excerpt_rows_wanted(run))),
+                              plan->excerpt_bytes_max);
 }
 
 /* Frees the encoded block except for its directory, which run_cursor_stored_type reads. */
@@ -652,7 +648,8 @@ static int keep_directory(struct run_cursor *run)
     return copy.err;
 }
 
-/* Replaces the vectors by copies of the loaded rows, which frees what the other rows took. */
+/* Replaces the vectors by copies of the loaded rows, which frees what the other rows took. The copies have no
+ * spare room, which in a wide table would exceed the run's share by itself. */
 static int copy_excerpt(struct run_cursor *run)
 {
     const uint32_t count = run->rows - run->row;
@@ -661,13 +658,12 @@ static int copy_excerpt(struct run_cursor *run)
     for (uint32_t i = 0; i < vector_count(run) && err == 0; i++) {
         struct vector *all = &run->vectors[i], kept;
 
-        vector_init(&kept, all->type);
-        if (count > 0 && all->rows == 1) /* perhaps one value for all rows */
-            err = vector_append_row(&kept, all, 0);
-        else if (count > 0 && all->rows > 1)
-            err = i < run->plan->column_count
-                      ? run_cursor_copy(run, i, run->row, count, &kept)
-                      : vector_append_range(&kept, all, run->row - run->hidden_from, count);
+        if (all->rows <= 1) /* perhaps one value for all rows */
+            err = vector_init_copy(&kept, all, 0, MIN(all->rows, count));
+        else if (i < run->plan->column_count)
+            err = vector_init_copy(&kept, all, run_cursor_at(run, i, run->row), count);
+        else
+            err = vector_init_copy(&kept, all, run->row - run->hidden_from, count);
         vector_close(all);
         *all = kept;
     }

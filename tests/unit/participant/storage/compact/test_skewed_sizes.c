@@ -204,7 +204,7 @@ static void test_histories_in_which_every_row_is_oversized(void **state)
         open_world(model > 0, model % 2 == 0, (uint64_t)model);
         if (model >= 2)
             use_rules(model == 3);
-        world.memory.limit = 4096;
+        world.memory.limit = 8;
         local->memory = &world.memory;
         struct memory_account *account = memory_account_open_unlimited(&world.memory);
         for (int step = 0; step < 24; step++) {

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "common/base/knob.h"
+#include "common/base/memory_account.h"
 #include "common/base/random.h"
 #include "common/catalog/row_key.h"
 #include "participant/storage/rowset/merge_cursor.h"
@@ -474,6 +475,72 @@ static void test_prefetching_follows_the_range(void **state)
     assert_in_range(read_cold(f, 2, false, 0, 0).requests, 1, BLOCKS / 3); /* across segments */
 }
 
+static bool count_load(void *data, const struct rowset_meta *meta, const struct block *block,
+                       struct block_decoder *decoder)
+{
+    (void)meta, (void)block, (void)decoder;
+    ++*(uint32_t *)data;
+    return false;
+}
+
+/* A run's share is a few hundred bytes for each column, which is enough for dozens of short rows. */
+static void test_short_rows_of_a_wide_table_are_read_many_at_a_time(void **state)
+{
+    enum { COLUMNS = 200, RUNS = 48, ROWS = 60, BUDGET_BYTES = 8 << 20 };
+    struct fixture *f = *state;
+    struct merge_input inputs[RUNS];
+    struct made_row made[ROWS];
+    struct vector out[COLUMNS];
+    uint32_t ids[COLUMNS], loads = 0, rows;
+
+    for (uint32_t run = 0; run < RUNS; run++) {
+        for (uint32_t i = 0; i < ROWS; i++)
+            made[i] = (struct made_row){(int32_t)(i * RUNS + run), "v", false};
+        rowset_maker_write(f->store, &f->duplicate, TABLET, run + 1, made, &(uint32_t){ROWS}, 1,
+                           ROWS);
+        inputs[run] = (struct merge_input){run + 1, run + 1};
+    }
+    while (f->duplicate.column_count < COLUMNS) {
+        struct schema_column column = {.type = {.kind = TYPE_STRING}, .nullable = true};
+
+        snprintf(column.name, sizeof column.name, "c%u", f->duplicate.column_count);
+        assert_int_equal(schema_add_column(&f->duplicate, &column, NULL), 0);
+    }
+    for (uint32_t i = 0; i < COLUMNS; i++) {
+        ids[i] = f->duplicate.columns[i].id;
+        vector_init(&out[i], f->duplicate.columns[i].type);
+    }
+    struct block_filter filter = {.rejects = count_load, .data = &loads};
+    const struct merge_options options = {.schema = &f->duplicate,
+                                          .columns = ids,
+                                          .column_count = COLUMNS,
+                                          .merge = true,
+                                          .filter = &filter};
+    struct memory_budget budget = {.limit = BUDGET_BYTES, .holders = "tests", .advice = "tests"};
+    struct merge_cursor *cursor;
+
+    struct memory_account *account =
+        memory_account_open(&(struct memory_account_options){.budget = &budget});
+    memory_account_enter(account);
+    assert_int_equal(merge_cursor_open(f->store, TABLET, inputs, RUNS, &options, slice_of(NULL, 0),
+                                       &cursor, NULL),
+                     0);
+    for (uint32_t at = 0; at < RUNS * ROWS; at += rows) {
+        for (uint32_t i = 0; i < COLUMNS; i++)
+            vector_clear(&out[i]);
+        assert_int_equal(merge_cursor_next(cursor, 256, out, NULL, &rows, NULL), 0);
+        assert_in_range(rows, 1, 256);
+        for (uint32_t i = 0; i < rows; i++)
+            assert_int_equal(key_of(&out[0], i), at + i);
+    }
+    merge_cursor_close(cursor);
+    for (uint32_t i = 0; i < COLUMNS; i++)
+        vector_close(&out[i]);
+    memory_account_enter(NULL);
+    memory_account_close(account);
+    assert_in_range(loads, RUNS + 1, 4 * RUNS);
+}
+
 /* Merges then hold only excerpts of blocks. */
 static int limit_memory(void **state)
 {
@@ -494,6 +561,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_random_duplicates, setup, teardown),
         cmocka_unit_test_setup_teardown(test_random_duplicates_long_keys, setup, teardown),
         cmocka_unit_test_setup_teardown(test_prefetching_follows_the_range, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_short_rows_of_a_wide_table_are_read_many_at_a_time,
+                                        setup, teardown),
     };
     const struct CMUnitTest with_excerpts[] = {
         cmocka_unit_test_setup_teardown(test_random_unique, setup, teardown),
