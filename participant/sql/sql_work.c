@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "common/base/activity.h"
@@ -12,6 +13,7 @@
 #include "common/base/fair_share.h"
 #include "common/base/quarantine.h"
 #include "common/catalog/declared_type.h"
+#include "common/net/inbound.h"
 #include "sql/select/result_encoder.h"
 #include "sql/select/view.h"
 
@@ -50,6 +52,20 @@ const char *sql_statement_keyword(const struct sql_statement *statement)
     return keywords[statement->kind];
 }
 
+/* Only a coordinator has those tables. It passes on a SELECT that is too large for it, but never a small one. */
+static bool refuse_information_schema(struct sql_context *ctx, struct slice text,
+                                      const struct sql_statement *statement)
+{
+    if (statement->kind != SQL_SELECT || text.len <= INBOUND_SMALL_BYTES)
+        return sql_fail(ctx, TG_UNSUPPORTED,
+                        "a write or a query plan cannot use information_schema; query it in a "
+                        "SELECT of its own");
+    return sql_fail(ctx, TG_TOO_LARGE,
+                    "the statement is too large for information_schema: it has over %d MiB of "
+                    "text, or the coordinator lacks the memory to parse it; shorten it",
+                    QUERY_TEXT_MAX >> 20);
+}
+
 bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_statement *statement)
 {
     /* The row count of an UPDATE or DELETE tells what its condition matched. */
@@ -62,6 +78,9 @@ bool sql_work_parse(struct sql_work *work, struct slice text, struct sql_stateme
     if (!admit(ctx, "parsing", NULL) || !sql_statement_parse(ctx, text, statement))
         return false;
     TG_CHECK(statement->kind < sizeof needs / sizeof needs[0]);
+    for (uint32_t i = 0; i < statement->table_count; i++)
+        if (strcasecmp(statement->tables[i].db, "information_schema") == 0)
+            return refuse_information_schema(ctx, text, statement);
     for (uint32_t i = 0; i < statement->table_count; i++)
         if (statement->tables[i].label != NULL && statement->kind != SQL_SELECT)
             return sql_fail(ctx, TG_UNSUPPORTED,

@@ -118,6 +118,27 @@ def test_mysql(c, key, name):
     assert count_and_sum(c, table) == (ROWS - len(keys), sum(range(ROWS)) - sum(keys))
 
 
+@pytest.mark.long
+def test_composite_keys_in_a_short_text(c):
+    """The text is short enough to be parsed on the coordinator, but its tree does not fit there."""
+    keys = ",".join(f"({k},{k % 5})" for k in range(100_000))
+    text = f"SELECT count(*) FROM d.t WHERE (k, v) IN ({keys})"
+    assert len(text) < 2**20
+    with mysql_client.connect(c.coordinators[0], autocommit=True) as db, db.cursor() as cursor:
+        cursor.execute(text)
+        assert cursor.fetchone()[0] == sum(k % 5 == k % 7 for k in range(ROWS) if k % 100)
+
+
+def test_too_large_for_information_schema(c):
+    rows = ",".join(["(1,2)"] * 150_000)
+    for rest in f"/*{'x' * 2**20}*/", f"WHERE (version, table_rows) IN ({rows})":
+        for table, db in ("information_schema.tables", "d"), ("tables", "information_schema"):
+            refusal = str(c.sql(f"SELECT count(*) FROM {table} {rest}", db, fails=True))
+            assert "too large for information_schema" in refusal
+    insert = "INSERT INTO t (k) SELECT 1 FROM information_schema.tables"
+    assert "cannot use information_schema" in str(c.sql(insert, "d", fails=True))
+
+
 def test_python(c):
     where, keys, table = CONDITIONS["texts"][0], matching("texts"), fill(c)
     with tidegate.connect(c.address()) as client:

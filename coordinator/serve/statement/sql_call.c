@@ -716,9 +716,16 @@ static void parse(void *data)
     struct sql_call *call = data;
     struct sql_context *ctx = &call->ctx;
 
+    const bool is_parsed = sql_check(ctx, 0) && sql_context_open(ctx) && parse_select(call);
+
+    /* A list of rows takes a hundred times the size of its text. A participant has more memory for that. */
+    if (ctx->err == TG_TOO_LARGE && call->filter.at == 0 &&
+        call->open.text.len > INBOUND_SMALL_BYTES) {
+        ctx->err = 0;
+        ctx->msg = (struct tg_errmsg){0};
+    }
     const bool is_local =
-        sql_check(ctx, 0) && sql_context_open(ctx) && parse_select(call) &&
-        sql_is_local(ctx, &call->statement) &&
+        is_parsed && sql_is_local(ctx, &call->statement) &&
         (call->statement.table_count == 0 || sql_make_lenient(ctx, &call->statement));
     if (is_local && sql_session_reads_precommit(&call->open.session)) {
         sql_fail(ctx, TG_INVALID,
