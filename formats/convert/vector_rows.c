@@ -149,6 +149,8 @@ uint64_t vector_rows_count(struct slice body)
 
 struct column {
     struct vector given; /* from the pieces that were read last */
+    bool is_printed;     /* those had several types, so `given` has their text */
+    struct column_type piece_type;
     bool piece_has_nulls;
     bool is_binary;              /* strings keep their bytes, so the target decides what they are */
     bool may_copy;               /* see field_rows.values */
@@ -251,34 +253,81 @@ void vector_rows_filled(struct vector_rows *r, size_t n)
     r->input.len += n;
 }
 
+/* ---- Printing values ---- */
+
+static void print_nested(const struct column *c, struct slice value, struct buf *out)
+{
+    struct buf text = BUF_INIT;
+
+    packed_print(value, c->is_binary ? &text : out);
+    if (c->is_binary && out->err == 0 && (out->err = text.err) == 0)
+        binary_append_text(buf_slice(&text), out);
+    buf_close(&text);
+}
+
+/* Prints a value of the column that is not NULL. */
+static void print_typed(const struct column *c, const struct vector *v, uint32_t row,
+                        struct buf *out)
+{
+    if (type_is_nested(v->type))
+        print_nested(c, vector_bytes(v, row), out);
+    else if (v->width == 0 && c->is_binary)
+        binary_append_text(vector_bytes(v, row), out);
+    else if (v->width == 0)
+        buf_append(out, vector_bytes(v, row).data, vector_bytes(v, row).len);
+    else if (buf_reserve(out, TYPE_TEXT_MAX) == 0)
+        out->len += type_print(v->type, vector_fixed(v, row), (char *)out->data + out->len);
+}
+
+static void print_value(const struct column *c, uint32_t row, struct buf *out)
+{
+    if (vector_is_null(&c->given, row))
+        buf_append_str(out, "\\N");
+    else if (c->is_printed)
+        buf_append(out, vector_bytes(&c->given, row).data, vector_bytes(&c->given, row).len);
+    else
+        print_typed(c, &c->given, row, out);
+}
+
+/* Appends the text of each value of `from` to `texts`. */
+static int print_all(const struct column *c, const struct vector *from, struct vector *texts)
+{
+    struct buf text = BUF_INIT;
+    int err = 0;
+
+    for (uint32_t row = 0; err == 0 && row < from->rows; row++) {
+        if (vector_is_null(from, row)) {
+            err = vector_append_null(texts);
+            continue;
+        }
+        buf_clear(&text);
+        print_typed(c, from, row, &text);
+        err = text.err != 0 ? text.err : vector_append_bytes(texts, text.data, text.len);
+    }
+    buf_close(&text);
+    return err;
+}
+
 /* ---- Reading pieces ---- */
 
-/* Gives the columns the types of a piece. Returns what follows them, or NULL if they have rows of other types. */
+/* Notes the types of a piece, and returns what follows them. */
 static const uint8_t *read_types(struct vector_rows *r, const uint8_t *from)
 {
     for (struct column *c = r->columns; c < r->columns + r->column_count; c++) {
-        struct column_type type = {.kind = *from & (HAS_NULLS - 1)};
-
+        c->piece_type = (struct column_type){.kind = *from & (HAS_NULLS - 1)};
         c->piece_has_nulls = (*from++ & HAS_NULLS) != 0;
-        if (has_scale(type.kind)) {
-            type.precision = *from++;
-            type.scale = *from++;
+        if (has_scale(c->piece_type.kind)) {
+            c->piece_type.precision = *from++;
+            c->piece_type.scale = *from++;
         }
-        if (type_equal(type, c->given.type))
-            continue;
-        if (r->given_rows > 0)
-            return NULL;
-        if (c->given.type.kind != 0)
-            vector_close(&c->given);
-        vector_init(&c->given, type);
     }
     return from;
 }
 
-/* Appends rows to c->given, and advances *from. */
-static int read_values(struct column *c, uint32_t rows, const uint8_t **from)
+/* Appends the column's rows of a piece to a vector of their type, and advances *from. */
+static int read_values(const struct column *c, uint32_t rows, const uint8_t **from,
+                       struct vector *v)
 {
-    struct vector *v = &c->given;
     const uint8_t *at = *from;
 
     if (vector_reserve(v, rows, 0) != 0 || (c->piece_has_nulls && vector_use_nulls(v) != 0))
@@ -313,6 +362,42 @@ static int read_values(struct column *c, uint32_t rows, const uint8_t **from)
     return 0;
 }
 
+/* Replaces the given values with their text. */
+static int print_given(struct column *c)
+{
+    struct vector typed = c->given;
+
+    vector_init(&c->given, (struct column_type){.kind = TYPE_STRING});
+    c->is_printed = true;
+    const int err = print_all(c, &typed, &c->given);
+    vector_close(&typed);
+    return err;
+}
+
+/* Each row of INSERT ... VALUES has its own types. Such rows must still share a batch, which is faster, and lets
+ * the load see all their AUTO_INCREMENT keys before it generates any. */
+static int read_column(struct column *c, uint32_t rows, const uint8_t **from)
+{
+    struct vector piece;
+
+    if (c->given.rows == 0 && !type_equal(c->piece_type, c->given.type)) {
+        if (c->given.type.kind != 0)
+            vector_close(&c->given);
+        vector_init(&c->given, c->piece_type);
+    }
+    if (!c->is_printed && type_equal(c->piece_type, c->given.type))
+        return read_values(c, rows, from, &c->given);
+    vector_init(&piece, c->piece_type);
+    int err = c->is_printed ? 0 : print_given(c);
+
+    if (err == 0)
+        err = read_values(c, rows, from, &piece);
+    if (err == 0)
+        err = print_all(c, &piece, &c->given);
+    vector_close(&piece);
+    return err;
+}
+
 static bool holds_text(const struct column *c)
 {
     return c->given.width == 0 && !c->is_binary && !type_is_nested(c->given.type);
@@ -324,18 +409,21 @@ static int read_pieces(struct vector_rows *r)
     const size_t start = r->input_at;
 
     r->row = r->given_rows = 0;
-    for (uint32_t i = 0; i < r->column_count; i++)
+    for (uint32_t i = 0; i < r->column_count; i++) {
         vector_clear(&r->columns[i].given);
+        r->columns[i].is_printed = false;
+    }
     while (r->input.len - r->input_at >= HEADER_BYTES && r->input_at - start < PIECE_BYTES) {
-        const uint8_t *piece = r->input.data + r->input_at, *from = NULL;
+        const uint8_t *piece = r->input.data + r->input_at;
         const uint32_t bytes = load_u32le(piece), rows = rows_of(piece);
 
         if (bytes > r->input.len - r->input_at ||
-            (r->given_rows > 0 && r->given_rows + rows > r->batch_rows) ||
-            (from = read_types(r, piece + HEADER_BYTES)) == NULL)
+            (r->given_rows > 0 && r->given_rows + rows > r->batch_rows))
             break;
+        const uint8_t *from = read_types(r, piece + HEADER_BYTES);
+
         for (uint32_t i = 0; i < r->column_count; i++)
-            if (read_values(&r->columns[i], rows, &from) != 0)
+            if (read_column(&r->columns[i], rows, &from) != 0)
                 return TG_NOMEM;
         TG_CHECK(from == piece + bytes);
         r->input_at += bytes;
@@ -444,32 +532,6 @@ static bool copy_values(struct column *c, uint32_t row, uint32_t rows)
 
 /* ---- Text ---- */
 
-static void print_nested(const struct column *c, struct slice value, struct buf *out)
-{
-    struct buf text = BUF_INIT;
-
-    packed_print(value, c->is_binary ? &text : out);
-    if (c->is_binary && out->err == 0 && (out->err = text.err) == 0)
-        binary_append_text(buf_slice(&text), out);
-    buf_close(&text);
-}
-
-static void print_value(const struct column *c, uint32_t row, struct buf *out)
-{
-    const struct vector *v = &c->given;
-
-    if (vector_is_null(v, row))
-        buf_append_str(out, "\\N");
-    else if (type_is_nested(v->type))
-        print_nested(c, vector_bytes(v, row), out);
-    else if (v->width == 0 && c->is_binary)
-        binary_append_text(vector_bytes(v, row), out);
-    else if (v->width == 0)
-        buf_append(out, vector_bytes(v, row).data, vector_bytes(v, row).len);
-    else if (buf_reserve(out, TYPE_TEXT_MAX) == 0)
-        out->len += type_print(v->type, vector_fixed(v, row), (char *)out->data + out->len);
-}
-
 static void print_line(const void *reader, uint32_t row, struct buf *out)
 {
     const struct vector_rows *r = reader;
@@ -526,7 +588,8 @@ static int add_rows(struct vector_rows *r, struct field_rows *batch)
     for (uint32_t i = 0; i < r->column_count && rows > 0; i++) {
         struct column *c = &r->columns[i];
 
-        r->values[i] = c->may_copy && copy_values(c, r->row, rows) ? &c->copied : NULL;
+        r->values[i] =
+            c->may_copy && !c->is_printed && copy_values(c, r->row, rows) ? &c->copied : NULL;
         if (r->values[i] == NULL)
             print_field(r, i, rows);
     }

@@ -281,7 +281,7 @@ def check_same_rows(db, source):
 
 
 def test_types_round_trip(c, db):
-    for statement in "SET unique_checks = 0, foreign_key_checks = 0", *SOURCE[1:3]:
+    for statement in "SET unique_checks = 0, foreign_key_checks = 0", *SOURCE[:3]:
         query(db, statement)
     query(db, "SET unique_checks = 1, foreign_key_checks = 1")
     check_round_trip(c, db, "t")
@@ -484,3 +484,10 @@ def test_timestamp_default_in_a_zone_that_differed_long_ago(db):
     query(db, create % "2024-07-01")
     with pytest.raises(pymysql.Error, match="would not be converted"):
         query(db, "ALTER TABLE t MODIFY at DATETIME")
+
+
+def test_generated_key_avoids_those_of_later_rows(db):
+    """Each row of VALUES has types of its own, and they are still loaded together."""
+    query(db, "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v TEXT)")
+    query(db, "INSERT INTO t VALUES (NULL, 'a'), (1, 2.5), ('2', NULL)")
+    assert query(db, "SELECT * FROM t ORDER BY id") == [(1, "2.5"), (2, None), (3, "a")]

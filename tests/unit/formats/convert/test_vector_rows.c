@@ -124,17 +124,19 @@ static void write_one(struct column_type type, int64_t value, struct buf *body)
     write_all(&column, body);
 }
 
-static void test_small_pieces_of_one_type_share_a_batch(void **state)
+static void test_small_pieces_share_a_batch(void **state)
 {
     struct buf body = BUF_INIT;
 
     (void)state;
     write_one(INT, 1, &body);
     write_one(INT, 2, &body);
+    assert_int_equal(expect(&body, INT, 4096, "1 2 "), 1);
+    write_one(INT, 2, &body);
     write_one(BIGINT, 3, &body);
     write_one(BIGINT, 4, &body);
     write_one(INT, 5, &body);
-    assert_int_equal(expect(&body, INT, 4096, "1 2 3 4 5 "), 3);
+    assert_int_equal(expect(&body, INT, 4096, "'2' '3' '4' '5' "), 1);
 }
 
 static void test_values_that_do_not_fit_become_text(void **state)
@@ -146,17 +148,18 @@ static void test_values_that_do_not_fit_become_text(void **state)
     write_one(BIGINT, INT64_C(1) << 31, &body);
     expect(&body, INT, 4096, "'2147483648' ");
     write_one(DATETIME, midnight, &body);
+    expect(&body, DATETIME, 4096, "2024-02-29 00:00:00 ");
     write_one((struct column_type){.kind = TYPE_DATETIME, .scale = 6}, midnight + 1, &body);
+    expect(&body, DATETIME, 4096, "'2024-02-29 00:00:00.000001' ");
     write_one(DATETIME, 0, &body);
-    expect(&body, DATETIME, 4096,
-           "2024-02-29 00:00:00 '2024-02-29 00:00:00.000001' '0000-00-00 00:00:00' ");
+    expect(&body, DATETIME, 4096, "'0000-00-00 00:00:00' ");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_any_chunk_gives_the_same_rows),
-        cmocka_unit_test(test_small_pieces_of_one_type_share_a_batch),
+        cmocka_unit_test(test_small_pieces_share_a_batch),
         cmocka_unit_test(test_values_that_do_not_fit_become_text),
     };
 
