@@ -315,6 +315,7 @@ static int extend_plan(struct partitioner *p, const struct row_batch *batch,
     p->has_fetched = true;
     int err = p->fetch(p->ctx, create, &wanted, &fetched);
 
+    fetched.has_more_partitions &= wanted.to.len > 0; /* so that a load asks for all only once */
     record_close(wanted_partitions_record, &wanted);
     partition_index_close(&p->index);
     partition_index_close(&p->kept);
