@@ -205,8 +205,9 @@ static uint32_t supported_level(void *data)
     const struct coordinator *c = data;
     const struct consensus *consensus = c->core.dispatch.consensus;
 
-    return consensus != NULL ? feature_level_of_participants(consensus_state(consensus))
-                             : FEATURE_LEVEL_MAX;
+    return consensus != NULL
+               ? feature_level_of_participants(consensus_state(consensus), FEATURE_LEVEL_MAX)
+               : FEATURE_LEVEL_MAX;
 }
 
 void coordinator_init_probes(struct coordinator *c)

@@ -4,10 +4,8 @@
 
 #include <sys/param.h>
 
-uint32_t feature_level_of_participants(const struct state *state)
+uint32_t feature_level_of_participants(const struct state *state, uint32_t level)
 {
-    uint32_t level = FEATURE_LEVEL_MAX;
-
     for (uint32_t i = 0; i < state->participants.count; i++)
         level = MIN(level, state->participants.list[i].feature_level);
     return level;
@@ -29,7 +27,7 @@ uint32_t feature_level_accepted(const struct state *state, const struct peer_tab
             return 0;
         level = MIN(level, peer_table_find(peers, id)->feature_level);
     }
-    return MIN(level, feature_level_of_participants(state));
+    return feature_level_of_participants(state, level);
 }
 
 uint32_t feature_level_confirmed(struct feature_level_candidate *candidate, uint32_t accepted,

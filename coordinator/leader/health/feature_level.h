@@ -12,8 +12,8 @@
 uint32_t feature_level_accepted(const struct state *state, const struct peer_table *peers,
                                 uint64_t self, uint32_t own_level, uint64_t now_us);
 
-/* The highest level that this build and all participants support. */
-uint32_t feature_level_of_participants(const struct state *state);
+/* The highest level up to `level` that all participants support. */
+uint32_t feature_level_of_participants(const struct state *state, uint32_t level);
 
 /* The accepted level, and when the leader first saw it. Zero it when leadership changes. */
 struct feature_level_candidate {
