@@ -5,6 +5,7 @@
 #include "client/mirror/format/value_format.h"
 #include "common/base/check.h"
 #include "common/base/utf8.h"
+#include "common/types/packed_text.h"
 #include "common/types/type_tree.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -15,7 +16,7 @@ static void check_within(struct slice input, struct slice part)
              (part.data >= input.data && part.data + part.len <= input.data + input.len));
 }
 
-/* A load must store the list that an array becomes, byte for byte. */
+/* A read must return the list that an array becomes, byte for byte. */
 static void check_array(struct slice text, struct column_type element)
 {
     const struct value_format format = {.scalar = element, .delimiter = ','};
@@ -23,12 +24,14 @@ static void check_array(struct slice text, struct column_type element)
                                      {.type = element, .size = 1}};
     const struct type_rules rules = {.strict = true, .tree = tree};
     const bool is_unicode = utf8_valid(text.data, text.len); /* as all that PostgreSQL sends */
-    struct buf list = BUF_INIT, stored = BUF_INIT;
+    struct buf list = BUF_INIT, stored = BUF_INIT, printed = BUF_INIT;
 
     if (value_convert(&format, &text, &list) == VALUE_FITS && list.len > 0 && is_unicode) {
         TG_CHECK(type_parse_nested(text, &rules, &stored) == TYPE_PARSED);
-        TG_CHECK(slice_equal(buf_slice(&stored), text));
+        packed_print(buf_slice(&stored), &printed);
+        TG_CHECK(slice_equal(buf_slice(&printed), text));
     }
+    buf_close(&printed);
     buf_close(&stored);
     buf_close(&list);
 }

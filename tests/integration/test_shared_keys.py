@@ -202,7 +202,8 @@ def test_python_load_refuses_and_keeps_its_label_and_digest(client):
     options = {"create": True, "key": "k", "label": "python-load"}
     with pytest.raises(tidegate.RequestError, match=r"such as k = 0: the 3001 rows .* 3000 dis"):
         client.load("new.t", frame(*range(3000), 0), shared_keys="refuse", **options)
-    assert len(client.read("new.t")) == 0
+    assert client.sql("SHOW TABLES FROM new").num_rows == 0
+    client.load("new.t", frame(5), create=True, key="k")
     for label, actions in ("a", ["refuse", "refuse", "warn"]), ("b", ["warn", "refuse"]):
         results = [client.load("new.t", frame(1, 2), label=label, shared_keys=a) for a in actions]
         version = int(client.read("new.t").schema.metadata[b"tidegate.version"])
@@ -213,7 +214,7 @@ def test_python_load_refuses_and_keeps_its_label_and_digest(client):
             client.load("new.t", frame(1, 3), label=label, shared_keys="refuse")
     with pytest.raises(tidegate.RequestError, match="has no UNIQUE key"):
         client.load("new.keyless", frame(1), create=True, shared_keys="refuse")
-    assert len(client.read("new.keyless")) == 0
+    assert client.sql("SHOW TABLES FROM new").num_rows == 1
 
 
 def test_python_transaction_checks_all_loads_of_the_table(c, client):

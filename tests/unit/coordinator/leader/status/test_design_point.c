@@ -150,7 +150,7 @@ static void test_tables_without_partitions(void **state)
 static void test_daily_partitions(void **state)
 {
     (void)state;
-    check_fits(true, 95);
+    check_fits(true, 96);
 }
 
 int main(void)
