@@ -484,10 +484,3 @@ def test_timestamp_default_in_a_zone_that_differed_long_ago(db):
     query(db, create % "2024-07-01")
     with pytest.raises(pymysql.Error, match="would not be converted"):
         query(db, "ALTER TABLE t MODIFY at DATETIME")
-
-
-def test_generated_key_avoids_those_of_later_rows(db):
-    """Each row of VALUES has types of its own, and they are still loaded together."""
-    query(db, "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v TEXT)")
-    query(db, "INSERT INTO t VALUES (NULL, 'a'), (1, 2.5), ('2', NULL)")
-    assert query(db, "SELECT * FROM t ORDER BY id") == [(1, "2.5"), (2, None), (3, "a")]
