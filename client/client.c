@@ -648,7 +648,7 @@ static int exchange(struct client *client, const struct request *request, const 
  * other refusal, as by a proxy or for lack of TLS, is left to the request that follows. */
 static int probe(struct client *client, struct tg_errmsg *msg)
 {
-    struct http_reply reply;
+    struct http_reply reply = {0};
     const struct request request = {.method = "GET", .reply = &reply, .msg = msg};
     char level[16] = "";
     int err = exchange(client, &request, "/api/live", NULL);

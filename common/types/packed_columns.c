@@ -38,8 +38,7 @@ int packed_column_set_tag(struct packed_column *column, uint8_t tag, uint32_t fi
     for (uint32_t i = 0; i < children; i++)
         packed_column_init(&column->children[i]);
     vector_close(&column->values);
-    vector_init(&column->values,
-                children > 0 ? (struct column_type){.kind = TYPE_INT} : packed_scalar_type(tag));
+    vector_init(&column->values, packed_scalar_type(children > 0 ? TYPE_INT : tag));
     for (uint32_t row = 0; row < nulls && err == 0; row++)
         err = vector_append_null(&column->values);
     return err;
