@@ -207,7 +207,7 @@ def test_replaced_table_keeps_its_properties(m):
         "'row_ttl.column' = 'at', 'row_ttl.seconds' = '1000'",
     ):
         m.target(f"ALTER TABLE t SET ({properties})")
-    m.target("CREATE UNIQUE INDEX one_v ON t (v)")
+    m.target("CREATE UNIQUE INDEX one_v ON t (v) NOT ENFORCED")
     m.sync()
     before, old_id = settings(m), table_id(m, "t")
     m.source("ALTER TABLE t ALTER k TYPE bigint")
