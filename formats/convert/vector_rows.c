@@ -482,9 +482,10 @@ static bool copy_numbers(struct column *c, uint32_t row, uint32_t rows)
                                     .scale = given->type.scale};
     const struct arrow_field field = {
         .type = type, .value_type = type, .length = given->rows, .values = given->fixed};
+    size_t string_bytes = 0;
 
     if ((!type_is_exact_number(given->type) && given->type.kind != c->copied.type.kind) ||
-        arrow_column_copy(&field, row, rows, NULL, &(size_t){0}, &c->copied) != ARROW_COPIED ||
+        arrow_column_copy(&field, row, rows, NULL, &string_bytes, &c->copied) != ARROW_COPIED ||
         (given->has_nulls && vector_use_nulls(&c->copied) != 0))
         return false;
     if (given->has_nulls)

@@ -195,8 +195,10 @@ static struct value_ranges compared(const struct expr *term, const struct expr *
 static struct value_ranges listed(const struct expr *term, struct expr *const *list, uint32_t count,
                                   bool truth)
 {
+    if (count == 0 && truth)
+        return (struct value_ranges){0};
     if (count == 0)
-        return truth ? (struct value_ranges){0} : all_values();
+        return all_values();
     if (count == 1)
         return compared(term, list[0], truth ? AT : BELOW | ABOVE);
     return combine(listed(term, list, count / 2, truth),
