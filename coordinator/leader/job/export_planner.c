@@ -214,11 +214,14 @@ static bool is_idle(const struct job_view *view, const struct job_planner *plann
     return planner->round.is_done && view->now_ms < planner->round.expiry_ms;
 }
 
-static bool has_open_load(const struct state *state, const struct table *table)
+/* Whether the table has an open load that began after the version. One from before is not that of its ALTER
+ * TABLE, and may stay precommitted for days. */
+static bool has_later_load(const struct state *state, const struct table *table, version_t version)
 {
-    struct dependent d = {0};
-
-    return dependents_next(state, table, &d) && d.load != NULL;
+    for (struct dependent d = {0}; dependents_next(state, table, &d);)
+        if (d.load != NULL && d.load->seen_version >= version)
+            return true;
+    return false;
 }
 
 /* Whether the latest version is an ALTER TABLE that may yet be undone, because its load is open. A wider type
@@ -235,7 +238,7 @@ static bool awaits_undo(const struct job_view *view, struct job_planner *planner
         if (table_restore_narrows(table, version - 1))
             planner->round.undoable_until_ms = view->now_ms + UNDO_GAP_MS;
     }
-    if (has_open_load(view->state, table))
+    if (has_later_load(view->state, table, version))
         planner->round.undoable_until_ms = view->now_ms + UNDO_GAP_MS;
     return view->now_ms <
            MIN(planner->round.undoable_until_ms, planner->round.altered_ms + UNDO_WAIT_MS_MAX);

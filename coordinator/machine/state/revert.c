@@ -136,7 +136,6 @@ static bool only_undoes_alter(const struct state *state, const struct table *tab
            table_is_extended_by(table, restore->parent + 1);
 }
 
-/* The last restore from version `first` on that a revert cannot cross, or 0. */
 /* DELETE and UPDATE rewrite the partitions of a DUPLICATE table, which the catalog records as an overwrite. */
 static const char *how_emptied(const struct table *table)
 {
@@ -145,6 +144,7 @@ static const char *how_emptied(const struct table *table)
                : "truncated or overwrote";
 }
 
+/* The last restore from version `first` on that a revert cannot cross, or 0. */
 static version_t last_restore(const struct state *state, const struct table *table, version_t first)
 {
     const struct restore *restores = table->retention.restores;
