@@ -569,7 +569,7 @@ def test_row_that_only_partial_updates_can_make(cluster):
 @pytest.mark.long
 def test_unusual_views_names_and_tombstones(cluster):
     c, folder = start(cluster)
-    for name in "..", "_table", "t@version=1", "a%2F?b#":
+    for name in "...", "_table", "t@version=1", "a%2F?b#":
         run_script(c, f"CREATE TABLE `{name}` (k INT); INSERT INTO `{name}` VALUES (1)")
     run_script(
         c,

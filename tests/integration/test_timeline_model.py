@@ -307,6 +307,8 @@ class Model:
         timeline = self.timeline(10000)
         assert timeline["committed"] == self.latest
         known, self.instants = self.instants, timeline["instants"][::-1]
+        for instant in self.instants:
+            instant.pop("undone", None)  # this mark tells of later versions
         assert self.instants[: len(known)] == known
         times = [i["completed_us"] for i in self.instants]
         assert times == sorted(set(times))

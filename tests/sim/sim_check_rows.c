@@ -486,6 +486,16 @@ static bool is_reverted_well(struct check_table *model, const struct sim_query *
                          model->has_sequence));
 }
 
+/* Whether a restore takes back just one version, which changed no row. */
+static bool only_undoes_alter(const struct check_table *model, version_t restore)
+{
+    if (model->versions[restore - 1].parent + 2 != restore)
+        return false;
+    const struct check_version *undone = &model->versions[restore - 2];
+
+    return undone->load_count == 0 && undone->emptied == 0 && !undone->truncate && !undone->restore;
+}
+
 void sim_check_revert(struct sim_check *check, table_id table, version_t version)
 {
     struct check_table *model = sim_check_table(check, table);
@@ -502,7 +512,7 @@ void sim_check_revert(struct sim_check *check, table_id table, version_t version
         if (v < target || (v == target && load < target))
             reported |= other->inexact_keys;
         if (other->reverts == target || model->key_model == KEY_AGGREGATE ||
-            (v >= target && (other->restore || other->truncate)))
+            (v >= target && ((other->restore && !only_undoes_alter(model, v)) || other->truncate)))
             sim_net_fail(check->net, "version %lu reverts version %lu despite version %lu", version,
                          target, v);
     }
