@@ -184,7 +184,7 @@ static int read_name(struct reading *r, uint32_t rows, struct packed_column *fie
 {
     const struct slice name = cursor_bytes(&r->in, cursor_u8(&r->in));
 
-    if (r->in.err != 0 || name.len >= NAME_BYTES)
+    if (name.len == 0 || name.len >= NAME_BYTES) /* also after an error of the cursor */
         return TG_CORRUPT;
     packed_column_set_name(field, name);
     return charge(r, (uint64_t)rows * (1 + name.len));
