@@ -58,6 +58,8 @@ static int on_begin(struct fake_load_world *w, struct buf *head, struct buf *out
     struct msg_txn_begin_reply reply;
 
     TG_CHECK(msg_txn_begin_decode(slice_of(head->data, head->len), &w->begin) == 0);
+    record_close(wanted_partitions_record, &w->begin.wanted); /* the plan ignores it */
+    w->begin.wanted = (struct wanted_partitions){0};
     w->begins++;
     msg_txn_begin_reply_init(&reply);
     reply.txn = FAKE_TXN;
