@@ -191,18 +191,40 @@ static int import_file(struct file_load *job, const struct input_file *file)
         file->path, d->table);
 }
 
+static bool may_have_copied_rows(const struct file_load *job)
+{
+    return job->destination.table_id != 0 && job->destination.may_have_copied_rows;
+}
+
+/* Whether this is the first load of the entry's folder into a table that may have copied rows from elsewhere.
+ * The folder may still hold the files that those rows came from. Only a folder's entries have stamps. */
+static bool folder_may_repeat_rows(const struct file_load *job, const struct loaded_file *entry)
+{
+    const struct known_files *list = &job->known.list;
+    uint32_t named = 0;
+
+    if (!job->options->in_folder || !may_have_copied_rows(job))
+        return false;
+    for (const struct known_file *other = NULL;
+         (other = known_files_find(list, KNOWN_BY_DIRECTORY, entry, other)) != NULL; named++)
+        if (other->stamp != 0)
+            return false;
+    return named < list->count || !job->destination.lists_all_rows;
+}
+
 /* The table is at fault and not the file, so this ends the load of a folder, which --force would double. */
-static int check_rows_are_listed(struct file_load *job)
+static int check_rows_are_listed(struct file_load *job, const struct loaded_file *entry)
 {
     const struct load_files_options *options = job->options;
 
     if (options->label != NULL || options->overwrites || (options->force && !options->in_folder) ||
-        !has_unlisted_rows(job))
+        !(has_unlisted_rows(job) || folder_may_repeat_rows(job, entry)))
         return 0;
     return tg_fail(
         &job->destination.msg, TG_REFUSED,
         "nothing was loaded: table %s was restored from a backup or has the name of an "
-        "earlier table, and does not list the files of all its rows; name all earlier files with "
+        "earlier table, and may have rows of files that it does not list; name all earlier files "
+        "with "
         "--assume-loaded, once, including copies and reverted ones. If there are none, first load "
         "one with --force",
         job->destination.table);
@@ -211,7 +233,7 @@ static int check_rows_are_listed(struct file_load *job)
 /* Lists the files without loading them. */
 static int assume_loaded(struct file_load *job)
 {
-    const bool lists_all = has_unlisted_rows(job);
+    const bool lists_all = may_have_copied_rows(job);
     const struct file_rules rules = {0};
     struct destination *d = &job->destination;
     int err = 0;
@@ -296,13 +318,15 @@ static int judge(struct file_load *job, struct upload *upload, struct upload *be
             return note_copy(job, &upload->file, before);
         return err;
     }
+    const int err = check_rows_are_listed(job, &entry);
+
     upload->replaces = verdict.kind == VERDICT_REPLACE ? verdict.other->version : 0;
     job->known.repeats |= rules.is_forced ||
                           known_files_find(&job->known.list, KNOWN_BY_DIGEST, &entry, NULL) != NULL;
     if (!job->known.is_full)
         file_requests_append(&entry, &upload->entries);
     known_files_add(&job->known.list, &entry, 0);
-    return check_rows_are_listed(job);
+    return err;
 }
 
 /* For a load that replaces `count` earlier deliveries. One commit can revert only one. */

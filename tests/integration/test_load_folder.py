@@ -520,6 +520,59 @@ def test_table_that_is_created_again_and_loaded_from_the_folder_needs_no_help(c)
     assert "1 loaded, 1 known" in inbox.load() and inbox.rows() == [(i, i) for i in range(3)]
 
 
+@pytest.mark.parametrize(
+    "steps",
+    [
+        "drop create dump",
+        "drop create dump_folder",
+        "drop create file copy_back",
+        "drop create file dump",
+        "create_new dump_to_new swap",
+    ],
+)
+def test_folder_does_not_repeat_rows_that_were_copied_after_a_first_file(c, tmp_path, steps):
+    inbox = Inbox(c)
+    table = f"d.{inbox.name}"
+    old = inbox.put("d0.csv", csv((0, 0)))
+    inbox.load()
+    c.sql(f"CREATE TABLE {table}_copy LIKE {table}")
+    c.sql(f"INSERT INTO {table}_copy SELECT * FROM {table}")
+    new = inbox.put("d1.csv", csv((1, 1)))
+    dump = tmp_path / "dump.csv"
+    dump.write_text("v,id\n0,0\n")
+    statements = {
+        "drop": f"DROP TABLE {table} FORCE",
+        "create": f"CREATE TABLE {table} LIKE {table}_copy",
+        "create_new": f"CREATE TABLE {table}_new LIKE {table}",
+        "copy_back": f"INSERT INTO {table} SELECT * FROM {table}_copy",
+        "swap": f"ALTER TABLE {table} REPLACE WITH TABLE {inbox.name}_new",
+    }
+    loads = {
+        "file": (table, new),
+        "dump": (table, dump),
+        "dump_folder": (table, tmp_path),
+        "dump_to_new": (f"{table}_new", dump),
+    }
+    for step in steps.split():
+        if step in statements:
+            c.sql(statements[step])
+        else:
+            tide.run("tidegate", "load", "--url", c.address(), *loads[step])
+    assert "--assume-loaded" in inbox.load(status=1)
+    inbox.run("load", old, "--assume-loaded")
+    inbox.load()
+    assert inbox.rows() == [(0, 0), (1, 1)]
+
+
+def test_table_that_is_created_again_from_one_file_of_the_folder_needs_no_help(c):
+    inbox = Inbox(c, None)
+    first, _ = (inbox.put(f"d{i}.csv", csv((i, i))) for i in range(2))
+    inbox.load("--create")
+    c.sql(f"DROP TABLE d.{inbox.name}")
+    inbox.run("load", first, "--create")
+    assert "1 loaded, 1 known" in inbox.load() and inbox.rows() == [(0, 0), (1, 1)]
+
+
 def test_remedy_for_a_table_that_is_created_again_and_has_rows_of_no_file(c):
     inbox = Inbox(c, None)
     table = f"d.{inbox.name}"

@@ -210,8 +210,8 @@ enum earlier_files {
     EARLIER_FILES_NONE,      /* unless it is from a backup */
     EARLIER_FILES_UNSETTLED, /* it has taken the name of a table that had files */
     EARLIER_FILES_SETTLED,   /* the user or a backup has listed them */
-    /* It was created after the drop of such a table. That ends if a file gives it its first rows. */
-    EARLIER_FILES_DROPPED
+    EARLIER_FILES_DROPPED,   /* it was created after the drop of such a table */
+    EARLIER_FILES_REFILLED   /* likewise, and a file has given it its first rows */
 };
 
 struct table {

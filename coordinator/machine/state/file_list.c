@@ -76,14 +76,19 @@ bool file_list_may_have_files(const struct table *table)
            table->is_from_backup;
 }
 
-bool file_list_has_unlisted_rows(const struct table *table)
+bool file_list_may_have_copied_rows(const struct table *table)
 {
     const bool is_unsettled = table->earlier_files == EARLIER_FILES_NONE
                                   ? table->is_from_backup
                                   : table->earlier_files != EARLIER_FILES_SETTLED;
 
-    return is_unsettled && table->listed_rows != LISTED_ALL &&
-           may_have_had_rows(table, table->committed);
+    return is_unsettled && may_have_had_rows(table, table->committed);
+}
+
+bool file_list_has_unlisted_rows(const struct table *table)
+{
+    return file_list_may_have_copied_rows(table) && table->listed_rows != LISTED_ALL &&
+           table->earlier_files != EARLIER_FILES_REFILLED;
 }
 
 int file_list_check(const struct state *state, const struct table *table,
@@ -134,10 +139,10 @@ static void add_load(struct state *state, const struct txn *txn, const struct tx
     if (table->listed_rows == LISTED_NONE)
         table->listed_rows =
             may_have_had_rows(table, table->committed - 1) ? LISTED_SOME : LISTED_ALL;
-    /* The user loads the files anew, instead of copying the rows of the dropped table back. */
+    /* A job that drops its table and loads it anew may then change rows, and name further files. */
     if (table->earlier_files == EARLIER_FILES_DROPPED && table->listed_rows == LISTED_ALL &&
         load->rows > 0)
-        table->earlier_files = EARLIER_FILES_SETTLED;
+        table->earlier_files = EARLIER_FILES_REFILLED;
     table->files_mark =
         loaded_file_mark(load->commit_options.condition.files_mark, load->commit_options.files);
     for (const char *at = load->commit_options.files;

@@ -15,8 +15,10 @@ enum file_state file_list_state(const struct table *table, const struct instant 
 
 /* Whether files may have been loaded into the table, or into one that its rows are from. */
 bool file_list_may_have_files(const struct table *table);
-/* Whether the table may have copied the rows of files from a backup, or from a table whose name it took,
- * without listing those files. A client must not load unknown files then. An imported entry ends that. */
+/* Whether the table may have copied rows from a backup, or from a table whose name it took. Even a listed
+ * file may be a dump of that table. An imported entry ends the doubt. */
+bool file_list_may_have_copied_rows(const struct table *table);
+/* Whether some of those rows came without a file. A client must not load unknown files then. */
 bool file_list_has_unlisted_rows(const struct table *table);
 
 /* Checks the files that a new load names. Returns 0, TG_INVALID or TG_LIMIT. */
