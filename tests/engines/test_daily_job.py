@@ -69,7 +69,7 @@ def spoil(rows, day):
     """Returns the rows with one fault, and a part of its error."""
     fault, error = [
         ({"price": "-7.00"}, "check failed"),
-        ({"price": "-$7.00"}, "-$7.00"),
+        ({"price": "minus 7"}, "minus 7"),
         ({"city": None}, "check failed"),
         ({"id": rows[0]["id"]}, "rows share a key"),
     ][day // 3 % 4]

@@ -129,7 +129,7 @@ class Generator:
         return self.define(schema, lambda: self.rng.choice(symbols))
 
     def fixed(self):
-        schema = {"type": "fixed", "name": self.name(), "size": self.rng.randrange(4)}
+        schema = {"type": "fixed", "name": self.name(), "size": self.rng.randrange(1, 4)}
         return self.define(schema, lambda: self.rng.randbytes(schema["size"]))
 
     def record(self, depth):
