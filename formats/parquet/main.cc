@@ -40,6 +40,7 @@
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+#include <utility>
 
 extern "C" {
 #include "common/base/crash.h"
@@ -108,6 +109,47 @@ int posix_memalign(void **block, size_t alignment, size_t bytes) noexcept
     return *block != nullptr ? 0 : ENOMEM;
 }
 }
+
+/* Arrow's own pool calls posix_memalign, which bypasses glibc's caches, and copies a buffer for each
+ * resize. This one aligns within a larger block. The byte before a buffer is its offset in that block. */
+struct malloc_pool final : arrow::ProxyMemoryPool {
+    static constexpr size_t ALIGNMENT = arrow::kDefaultBufferAlignment;
+
+    malloc_pool() : ProxyMemoryPool(arrow::system_memory_pool()) /* for the unused counters */
+    {
+    }
+
+    Status Allocate(int64_t size, int64_t alignment, uint8_t **buffer) override
+    {
+        *buffer = nullptr;
+        return Reallocate(0, size, alignment, buffer);
+    }
+
+    Status Reallocate(int64_t old_size, int64_t size, int64_t alignment, uint8_t **buffer) override
+    {
+        const size_t old_offset = *buffer != nullptr ? (*buffer)[-1] : 0;
+
+        if (size < 0 || ALIGNMENT % alignment != 0)
+            return Status::Invalid("a buffer has an invalid size or alignment");
+        auto *block = static_cast<uint8_t *>(realloc(*buffer - old_offset, size + ALIGNMENT));
+        if (block == nullptr)
+            return Status::OutOfMemory("could not allocate ", size, " bytes");
+        const size_t offset = ALIGNMENT - reinterpret_cast<uintptr_t>(block) % ALIGNMENT;
+
+        if (offset != old_offset)
+            memmove(block + offset, block + old_offset, std::min(old_size, size));
+        block[offset - 1] = static_cast<uint8_t>(offset);
+        *buffer = block + offset;
+        return Status::OK();
+    }
+
+    void Free(uint8_t *buffer, int64_t, int64_t) override
+    {
+        free(buffer - buffer[-1]);
+    }
+};
+
+static arrow::MemoryPool *pool;
 
 /* ---- The sandbox ---- */
 
@@ -366,13 +408,14 @@ template <typename Sink>
 static Status read_file(std::shared_ptr<arrow::io::RandomAccessFile> input, Sink &sink,
                         int64_t batch_rows)
 {
-    parquet::ReaderProperties pages;
+    parquet::ReaderProperties pages(pool);
     parquet::ArrowReaderProperties rows;
     parquet::arrow::FileReaderBuilder builder;
     int64_t missing = 0, row_bytes = 1;
     double repeated_row_bytes = 1;
 
-    pages.enable_buffered_stream(); /* or whole column chunks are read at once */
+    if (!input->supports_zero_copy())
+        pages.enable_buffered_stream(); /* or whole column chunks are read at once */
     pages.set_page_checksum_verification(true);
     ARROW_RETURN_NOT_OK(builder.Open(input, pages));
     const auto footer = builder.raw_reader()->metadata();
@@ -404,14 +447,20 @@ static Status read_file(std::shared_ptr<arrow::io::RandomAccessFile> input, Sink
     rows.set_pre_buffer(false);
     rows.set_arrow_extensions_enabled(true); /* or a UUID could not be told from other bytes */
     rows.set_coerce_int96_timestamp_unit(arrow::TimeUnit::MICRO); /* nanoseconds end in 2262 */
-    ARROW_ASSIGN_OR_RAISE(auto reader, builder.properties(rows)->Build());
+    ARROW_ASSIGN_OR_RAISE(auto reader, builder.memory_pool(pool)->properties(rows)->Build());
     for (auto &node : reader->manifest().schema_fields)
         remove_dictionaries(const_cast<parquet::arrow::SchemaField &>(node));
     ARROW_ASSIGN_OR_RAISE(auto batches, reader->GetRecordBatchReader());
     const auto metadata = writer_metadata(*footer, reader->manifest().origin_schema.get());
-    ARROW_RETURN_NOT_OK(sink.open(batches->schema()->WithMetadata(metadata)));
-    for (auto next : *batches) {
-        ARROW_ASSIGN_OR_RAISE(auto batch, next);
+    const auto schema = batches->schema()->WithMetadata(metadata);
+
+    ARROW_RETURN_NOT_OK(sink.open(schema));
+    while (missing > 0) {
+        ARROW_ASSIGN_OR_RAISE(auto batch, batches->Next());
+        if (batch == nullptr)
+            break;
+        /* With this very schema, the sink need not compare the two. */
+        batch = arrow::RecordBatch::Make(schema, batch->num_rows(), batch->column_data());
         ARROW_RETURN_NOT_OK(batch->Validate());
         ARROW_RETURN_NOT_OK(sink.add(*batch));
         missing -= batch->num_rows();
@@ -430,6 +479,7 @@ struct arrow_sink {
         auto options = arrow::ipc::IpcWriteOptions::Defaults();
 
         options.use_threads = false;
+        options.memory_pool = pool;
         return arrow::ipc::MakeStreamWriter(out, schema, options).Value(&writer);
     }
 
@@ -478,7 +528,7 @@ static bool keeps_adding_values(const arrow::RecordBatchVector &sample, int colu
 }
 
 /* Holds the first rows back as a sample, because libparquet needs the encodings in advance. Writes
- * only PLAIN and dictionaries, which every reader supports. */
+ * only PLAIN and dictionaries in pages of version 1, which every reader supports. */
 struct parquet_sink {
     std::shared_ptr<arrow::io::OutputStream> out;
     std::shared_ptr<arrow::Schema> schema;
@@ -527,6 +577,8 @@ struct parquet_sink {
         parquet::WriterProperties::Builder properties;
 
         properties.compression(arrow::Compression::ZSTD)
+            ->memory_pool(pool)
+            ->data_page_version(parquet::ParquetDataPageVersion::V1)
             ->enable_page_checksum()
             ->enable_store_decimal_as_integer() /* as Iceberg requires */
             ->max_row_group_length(GROUP_ROWS);
@@ -534,8 +586,7 @@ struct parquet_sink {
             if (keeps_adding_values(sample, i))
                 properties.disable_dictionary(schema->field(i)->name());
         ARROW_ASSIGN_OR_RAISE(
-            auto opened, parquet::arrow::FileWriter::Open(*schema, arrow::default_memory_pool(),
-                                                          out, properties.build()));
+            auto opened, parquet::arrow::FileWriter::Open(*schema, pool, out, properties.build()));
         writer = opened.release();
         for (const auto &batch : sample)
             ARROW_RETURN_NOT_OK(write(*batch));
@@ -575,8 +626,7 @@ struct filter_sink {
         if (first + rows > 8 * omitted->size())
             return Status::Invalid("a file has more rows than expected");
         ARROW_ASSIGN_OR_RAISE(auto bits,
-                              arrow::internal::InvertBitmap(arrow::default_memory_pool(),
-                                                            omitted->data(), first, rows));
+                              arrow::internal::InvertBitmap(pool, omitted->data(), first, rows));
         const arrow::Datum is_kept = arrow::BooleanArray(rows, bits);
 
         first += rows;
@@ -643,12 +693,13 @@ using output_stream = std::shared_ptr<arrow::io::OutputStream>;
 /* Calls convert(bytes, out) for each input. */
 template <typename Convert> static Status run_many(Convert convert)
 {
-    arrow::io::StdinStream input;
     int64_t size;
 
     while (fread(&size, sizeof size, 1, stdin) == 1) {
-        ARROW_ASSIGN_OR_RAISE(auto file, input.Read(size));
-        ARROW_ASSIGN_OR_RAISE(auto out, arrow::io::BufferOutputStream::Create());
+        ARROW_ASSIGN_OR_RAISE(std::shared_ptr file, arrow::AllocateBuffer(size, pool));
+        if (std::cmp_not_equal(fread(file->mutable_data(), 1, size, stdin), size))
+            return Status::Invalid("an input is truncated");
+        ARROW_ASSIGN_OR_RAISE(auto out, arrow::io::BufferOutputStream::Create(size, pool));
         ARROW_RETURN_NOT_OK(convert(file, out));
         ARROW_ASSIGN_OR_RAISE(auto stream, out->Finish());
         size = stream->size();
@@ -726,7 +777,7 @@ static Status write_one(std::shared_ptr<arrow::Buffer> input, output_stream out)
 
 int main(int argc, char **argv)
 {
-    static char output[128 * 1024];
+    static char input[32 * 1024], output[128 * 1024];
     const std::string mode = argc == 2 || argc == 3 ? argv[1] : "";
     arrow::Result<std::shared_ptr<arrow::io::ReadableFile>> file;
     Status status;
@@ -741,6 +792,8 @@ int main(int argc, char **argv)
     }
     has_parent = argc == 3;
     setenv("ARROW_DEFAULT_MEMORY_POOL", "system", 1); /* the others reserve more than they use */
+    pool = new malloc_pool;
+    setvbuf(stdin, input, _IOFBF, sizeof input);
     setvbuf(stdout, output, _IOFBF, sizeof output);
     if (mode == "read")
         file = arrow::io::ReadableFile::Open(STDIN_FILENO); /* this needs fstat */

@@ -342,6 +342,15 @@ def test_only_repeated_values_get_a_dictionary(rows):
     assert file.read() == table
 
 
+def test_booleans_are_plain_whatever_the_default_of_libparquet():
+    """They are run-length encoded in pages of version 2, which not every reader supports."""
+    table = pa.table({"flag": [True, False, None]})
+    written = subprocess.check_output([CONVERTER, "write"], input=stream(table))
+    file = pq.ParquetFile(io.BytesIO(written))
+    assert "PLAIN" in file.metadata.row_group(0).column(0).encodings
+    assert file.read() == table
+
+
 def test_merge_keeps_field_ids_and_required_flags():
     def field(name, kind, number, nullable=True):
         return pa.field(name, kind, nullable, {"PARQUET:field_id": str(number)})
