@@ -95,6 +95,12 @@ static inline __int128 stored_integer(const struct vector *column, uint32_t row)
     }
 }
 
+static inline double stored_real(const struct vector *column, uint32_t row)
+{
+    return column->width == 4 ? ((const float *)column->fixed)[row]
+                              : ((const double *)column->fixed)[row];
+}
+
 /* As in the Arrow writer. */
 static int64_t days_of(uint32_t date)
 {
@@ -148,6 +154,25 @@ static void add_integers(struct iceberg_stats *s, const struct vector *column, s
         ADD_INTEGERS(s, column, __int128, begin, end);
 }
 
+/* Likewise. The bounds stay in registers. */
+static void add_reals(struct iceberg_stats *s, const struct vector *column, uint32_t begin,
+                      uint32_t end)
+{
+    double lower = stored_real(column, begin), upper = lower;
+    bool has_nan = false;
+
+    for (uint32_t row = begin; row < end; row++) {
+        const double value = stored_real(column, row);
+
+        has_nan |= isnan(value) != 0;
+        lower = value < lower ? value : lower;
+        upper = value > upper ? value : upper;
+    }
+    s->is_unordered |= has_nan;
+    add_real(s, lower);
+    add_real(s, upper);
+}
+
 static bool is_ascii(const struct vector *column, uint32_t begin, uint32_t end)
 {
     const size_t from = begin > 0 ? column->ends[begin - 1] : 0;
@@ -165,10 +190,13 @@ void iceberg_stats_add(struct iceberg_stats *s, const struct vector *column,
     const enum order order = order_of(column->type);
     const bool may_be_invalid = order == ORDER_BYTES && column->type.kind != TYPE_VARBINARY &&
                                 !is_ascii(column, begin, begin + rows);
-    const bool is_dense = order == ORDER_INTEGER && zone == NULL && !column->has_nulls && rows > 0;
+    const bool is_dense = (order == ORDER_INTEGER || order == ORDER_REAL) && zone == NULL &&
+                          !column->has_nulls && rows > 0;
     struct iceberg_stats stored = {0};
 
-    if (is_dense)
+    if (is_dense && order == ORDER_REAL)
+        add_reals(s, column, begin, begin + rows);
+    else if (is_dense)
         add_integers(&stored, column, begin, begin + rows);
     for (uint32_t row = begin; !is_dense && row < begin + rows; row++) {
         if (vector_is_null(column, row)) {
@@ -179,8 +207,7 @@ void iceberg_stats_add(struct iceberg_stats *s, const struct vector *column,
         } else if (order == ORDER_INTEGER) {
             add_integer(&stored, stored_integer(column, row));
         } else if (order == ORDER_REAL) {
-            add_real(s, column->width == 4 ? ((const float *)column->fixed)[row]
-                                           : ((const double *)column->fixed)[row]);
+            add_real(s, stored_real(column, row));
         } else if (order == ORDER_BYTES) {
             const struct slice value = vector_bytes(column, row);
 
