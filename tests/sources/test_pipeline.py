@@ -223,6 +223,9 @@ def test_iceberg_equals_what_was_produced(cluster, kafka, tokens, registry, tmp_
         victim.start()
         c.wait_healthy()
 
+    def problems():
+        return {problem["name"] for problem in c.status("/api/status")["problems"]}
+
     row = job.wait("the job catches up", lambda r: position(r) == sum(source.ends))
     c.wait_published()
     table = export.wait()
@@ -234,5 +237,5 @@ def test_iceberg_equals_what_was_produced(cluster, kafka, tokens, registry, tmp_
     wait_reports(c, {"unfilled_columns": "`city`, `shipped`"})
     job.control("PAUSE")
     job.resume_with(dismiss="unfilled_columns")
-    tide.wait_until("the status is clean", lambda: c.status("/api/status")["problems"] == [])
+    tide.wait_until("only the kills are reported", lambda: problems() <= {"nodes_killed"})
     print(f"{len(rows)} rows from {sum(source.ends)} messages, with {len(client.tokens)} tokens")
