@@ -463,7 +463,7 @@ void iceberg_stats_narrow(const struct iceberg_contents *contents, struct slice 
             narrow_strings(&contents->fields[f], measured, &old, stats);
             continue;
         }
-        /* Parquet has bounds even where we leave them out, as for a file with NaN. */
+        /* Parquet has bounds even where we leave them out, as for a LARGEINT. */
         if (old.lower.len == 0) {
             now.lower = old.lower;
             now.upper = old.upper;

@@ -527,6 +527,23 @@ static bool keeps_adding_values(const arrow::RecordBatchVector &sample, int colu
     return 16 * added[1] > hashes.size() && 4 * added[1] > 3 * added[0];
 }
 
+/* libparquet leaves NaN out of the bounds of a column, and DuckDB then skips the rows that have it. Whether
+ * there is one is known only at the end. */
+static Status omit_bounds_of_reals(const arrow::Schema &schema,
+                                   parquet::WriterProperties::Builder &properties)
+{
+    std::shared_ptr<parquet::SchemaDescriptor> leaves;
+
+    ARROW_RETURN_NOT_OK(parquet::arrow::ToParquetSchema(&schema, *properties.build(), &leaves));
+    for (int i = 0; i < leaves->num_columns(); i++) {
+        const auto type = leaves->Column(i)->physical_type();
+
+        if (type == parquet::Type::FLOAT || type == parquet::Type::DOUBLE)
+            properties.disable_statistics(leaves->Column(i)->path());
+    }
+    return Status::OK();
+}
+
 /* Holds the first rows back as a sample, because libparquet needs the encodings in advance. Writes
  * only PLAIN and dictionaries in pages of version 1, which every reader supports. */
 struct parquet_sink {
@@ -582,6 +599,7 @@ struct parquet_sink {
             ->enable_page_checksum()
             ->enable_store_decimal_as_integer() /* as Iceberg requires */
             ->max_row_group_length(GROUP_ROWS);
+        ARROW_RETURN_NOT_OK(omit_bounds_of_reals(*schema, properties));
         for (int i = 0; i < schema->num_fields(); i++)
             if (keeps_adding_values(sample, i))
                 properties.disable_dictionary(schema->field(i)->name());

@@ -351,6 +351,15 @@ def test_booleans_are_plain_whatever_the_default_of_libparquet():
     assert file.read() == table
 
 
+@pytest.mark.parametrize("real", [pa.float32(), pa.float64()])
+def test_no_bounds_hide_nan(real):
+    values = pa.array([-1.5, float("nan")], real)
+    table = pa.table({"k": [1, 2], "v": values, "s": pa.StructArray.from_arrays([values], ["v"])})
+    written = subprocess.check_output([CONVERTER, "write"], input=stream(table))
+    group = pq.read_metadata(io.BytesIO(written)).row_group(0)
+    assert [group.column(i).is_stats_set for i in range(3)] == [True, False, False]
+
+
 def test_merge_keeps_field_ids_and_required_flags():
     def field(name, kind, number, nullable=True):
         return pa.field(name, kind, nullable, {"PARQUET:field_id": str(number)})
