@@ -162,7 +162,10 @@ static int note(struct file_load *job, const struct input_file *file, enum file_
 
 static bool has_unlisted_rows(const struct file_load *job)
 {
-    return job->destination.table_id != 0 && job->destination.has_unlisted_rows;
+    const struct destination *d = &job->destination;
+
+    return d->table_id != 0 &&
+           (job->options->in_folder ? d->may_repeat_folder : d->has_unlisted_rows);
 }
 
 /* Gives an entry to a file that only its label knows. For unlisted rows, it would stand for the user's word. */
@@ -191,51 +194,30 @@ static int import_file(struct file_load *job, const struct input_file *file)
         file->path, d->table);
 }
 
-static bool may_have_copied_rows(const struct file_load *job)
-{
-    return job->destination.table_id != 0 && job->destination.may_have_copied_rows;
-}
-
-/* Whether this is the first load of the entry's folder into a table that may have copied rows from elsewhere.
- * The folder may still hold the files that those rows came from. Only a folder's entries have stamps. */
-static bool folder_may_repeat_rows(const struct file_load *job, const struct loaded_file *entry)
-{
-    const struct known_files *list = &job->known.list;
-    uint32_t named = 0;
-
-    if (!job->options->in_folder || !may_have_copied_rows(job))
-        return false;
-    for (const struct known_file *other = NULL;
-         (other = known_files_find(list, KNOWN_BY_DIRECTORY, entry, other)) != NULL; named++)
-        if (other->stamp != 0)
-            return false;
-    return named < list->count || !job->destination.lists_all_rows;
-}
-
 /* The table is at fault and not the file, so this ends the load of a folder, which --force would double. */
-static int check_rows_are_listed(struct file_load *job, const struct loaded_file *entry)
+static int check_rows_are_listed(struct file_load *job)
 {
     const struct load_files_options *options = job->options;
 
     if (options->label != NULL || options->overwrites || (options->force && !options->in_folder) ||
-        !(has_unlisted_rows(job) || folder_may_repeat_rows(job, entry)))
+        !has_unlisted_rows(job))
         return 0;
     return tg_fail(
         &job->destination.msg, TG_REFUSED,
         "nothing was loaded: table %s was restored from a backup or has the name of an "
-        "earlier table, and may have rows of files that it does not list; name all earlier files "
-        "with "
-        "--assume-loaded, once, including copies and reverted ones. If there are none, first load "
-        "one with --force",
+        "earlier table, and may have rows of files that it does not list; name all files whose "
+        "rows it has with --assume-loaded, once, and their copies and reverted ones. If there are "
+        "none, first "
+        "load one with --force, and name that",
         job->destination.table);
 }
 
 /* Lists the files without loading them. */
 static int assume_loaded(struct file_load *job)
 {
-    const bool lists_all = may_have_copied_rows(job);
     const struct file_rules rules = {0};
     struct destination *d = &job->destination;
+    bool is_settled = !d->may_repeat_folder;
     int err = 0;
 
     if (!job->known.is_kept)
@@ -244,14 +226,19 @@ static int assume_loaded(struct file_load *job)
     for (size_t i = 0; i < job->count; i++)
         if (input_file_name(&job->uploads[i].file)[0] == '\0')
             return tg_fail(&d->msg, TG_INVALID, "--assume-loaded needs files, and not a pipe");
+    job->known.stamp = LOADED_FILE_ASSUMED;
     for (size_t i = 0; err == 0 && i < job->count; i++) {
         const struct input_file *file = &job->uploads[i].file;
         const struct loaded_file entry = entry_of(job, file, FILE_IMPORTED);
 
-        if (lists_all ||
-            file_verdict_of(&job->known.list, &entry, &rules).kind != VERDICT_SKIP_KNOWN)
-            err = note(job, file, FILE_IMPORTED);
+        if (file_verdict_of(&job->known.list, &entry, &rules).kind == VERDICT_SKIP_KNOWN)
+            continue;
+        err = note(job, file, FILE_IMPORTED);
+        is_settled = true;
     }
+    /* The table needs one entry as the user's word. As a copy, the file can still be reverted. */
+    if (err == 0 && !is_settled)
+        err = note(job, &job->uploads[job->count - 1].file, FILE_COPY);
     if (err != 0 || (err = load_known_commit_notes(job)) != 0)
         return err;
     printf("Listed %zu file%s as loaded into %s.%s.\n", job->count, job->count == 1 ? "" : "s",
@@ -318,15 +305,13 @@ static int judge(struct file_load *job, struct upload *upload, struct upload *be
             return note_copy(job, &upload->file, before);
         return err;
     }
-    const int err = check_rows_are_listed(job, &entry);
-
     upload->replaces = verdict.kind == VERDICT_REPLACE ? verdict.other->version : 0;
     job->known.repeats |= rules.is_forced ||
                           known_files_find(&job->known.list, KNOWN_BY_DIGEST, &entry, NULL) != NULL;
     if (!job->known.is_full)
         file_requests_append(&entry, &upload->entries);
     known_files_add(&job->known.list, &entry, 0);
-    return err;
+    return check_rows_are_listed(job);
 }
 
 /* For a load that replaces `count` earlier deliveries. One commit can revert only one. */

@@ -168,8 +168,7 @@ int destination_history(struct destination *d)
 
     d->created_us = client_json_uint(data, "created_us");
     d->has_unlisted_rows = json_value_bool(json_value_get(data, "has_unlisted_rows"));
-    d->may_have_copied_rows = json_value_bool(json_value_get(data, "may_have_copied_rows"));
-    d->lists_all_rows = json_value_bool(json_value_get(data, "lists_all_rows"));
+    d->may_repeat_folder = json_value_bool(json_value_get(data, "may_have_copied_rows"));
     return err;
 }
 

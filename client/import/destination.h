@@ -37,25 +37,24 @@ struct destination {
     /* An earlier run may have left an open transaction that is not preemptible, and no other client is
      * expected to use the label. */
     bool cancels_open;
-    bool was_preempted;        /* set by destination_abort */
-    uint64_t txn;              /* set by destination_begin */
-    bool lacks_database;       /* set by destination_columns */
-    uint64_t table_id;         /* likewise */
-    bool has_key;              /* UNIQUE or AGGREGATE; likewise */
-    bool has_version;          /* something has been committed to the table; likewise */
-    uint64_t guessed_from;     /* while it is empty, as in load_guess_source, or 0; likewise */
-    char zone[NAME_BYTES];     /* the table's own, or ""; likewise */
-    char exact[NAME_BYTES];    /* its property if that binds every load, or ""; likewise */
-    bool has_sequence;         /* likewise */
-    uint64_t created_us;       /* this and the next three: set by destination_history */
-    bool may_have_copied_rows; /* from a backup, or from an earlier table of its name */
-    bool has_unlisted_rows;    /* such rows, which came without a file */
-    bool lists_all_rows;
-    uint64_t files_end;  /* unless 0, a commit needs a list of one file fewer than this */
-    uint64_t files_mark; /* unless 0, a load of one request also needs this loaded_file_mark */
-    uint64_t replaces;   /* unless 0, a commit also reverts this version */
-    struct own_ddl ddl;  /* set by destination_create and destination_alter */
-    bool is_aborted;     /* the server has confirmed that `txn` is aborted */
+    bool was_preempted;     /* set by destination_abort */
+    uint64_t txn;           /* set by destination_begin */
+    bool lacks_database;    /* set by destination_columns */
+    uint64_t table_id;      /* likewise */
+    bool has_key;           /* UNIQUE or AGGREGATE; likewise */
+    bool has_version;       /* something has been committed to the table; likewise */
+    uint64_t guessed_from;  /* while it is empty, as in load_guess_source, or 0; likewise */
+    char zone[NAME_BYTES];  /* the table's own, or ""; likewise */
+    char exact[NAME_BYTES]; /* its property if that binds every load, or ""; likewise */
+    bool has_sequence;      /* likewise */
+    uint64_t created_us;    /* this and the next two: set by destination_history */
+    bool has_unlisted_rows; /* of files, perhaps, that a backup or an earlier table had */
+    bool may_repeat_folder; /* the same, or a dump may have brought them */
+    uint64_t files_end;     /* unless 0, a commit needs a list of one file fewer than this */
+    uint64_t files_mark;    /* unless 0, a load of one request also needs this loaded_file_mark */
+    uint64_t replaces;      /* unless 0, a commit also reverts this version */
+    struct own_ddl ddl;     /* set by destination_create and destination_alter */
+    bool is_aborted;        /* the server has confirmed that `txn` is aborted */
     struct kept_description *kept; /* may be NULL */
     struct tg_errmsg msg;
 };

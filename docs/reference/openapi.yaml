@@ -3408,8 +3408,7 @@ components:
         table_id: {type: integer, format: int64}
         from_backup: {type: boolean, description: The table was restored from a backup}
         has_unlisted_rows: {type: boolean, description: It may have copied rows of files that it does not list}
-        may_have_copied_rows: {type: boolean, description: 'Its rows may be from a backup or from an earlier table of its name, perhaps through a file'}
-        lists_all_rows: {type: boolean, description: All of its rows came with listed files}
+        may_have_copied_rows: {type: boolean, description: 'The same, or a named file may have brought such rows'}
         closed_us: {type: integer, format: int64}
         closed: {type: string}
         expired_us: {type: integer, format: int64}

@@ -524,7 +524,6 @@ def test_table_that_is_created_again_and_loaded_from_the_folder_needs_no_help(c)
     "steps",
     [
         "drop create dump",
-        "drop create dump_folder",
         "drop create file copy_back",
         "drop create file dump",
         "create_new dump_to_new swap",
@@ -550,7 +549,6 @@ def test_folder_does_not_repeat_rows_that_were_copied_after_a_first_file(c, tmp_
     loads = {
         "file": (table, new),
         "dump": (table, dump),
-        "dump_folder": (table, tmp_path),
         "dump_to_new": (f"{table}_new", dump),
     }
     for step in steps.split():
@@ -564,13 +562,47 @@ def test_folder_does_not_repeat_rows_that_were_copied_after_a_first_file(c, tmp_
     assert inbox.rows() == [(0, 0), (1, 1)]
 
 
-def test_table_that_is_created_again_from_one_file_of_the_folder_needs_no_help(c):
+def test_restore_does_not_vouch_for_a_dump(c, tmp_path):
+    inbox = Inbox(c, None)
+    old = inbox.put("d0.csv", csv((0, 0)))
+    (tmp_path / "dump.csv").write_text("v,id\n0,0\n")
+
+    def run(*args, status=0):
+        return tide.run("tidegate", *args, status=status, env=inbox.env)
+
+    run("load", "dumped.t", inbox.path, "--create")
+    c.sql("DROP TABLE dumped.t")
+    run("load", "dumped.t", tmp_path / "dump.csv", "--create")
+    run("backup", "create", tmp_path / "backup", "-D", "dumped")
+    run("backup", "restore", tmp_path / "backup", "-D", "undumped")
+    assert "--assume-loaded" in run("load", "undumped.t", inbox.path, status=1)
+    run("load", "undumped.t", old, "--assume-loaded")
+    assert "0 loaded, 1 known" in run("load", "undumped.t", inbox.path)
+    assert len(c.scan("t", db="undumped")) == 1
+
+
+def test_known_file_that_is_assumed_loaded_can_still_be_reverted(c):
     inbox = Inbox(c, None)
     first, _ = (inbox.put(f"d{i}.csv", csv((i, i))) for i in range(2))
     inbox.load("--create")
     c.sql(f"DROP TABLE d.{inbox.name}")
     inbox.run("load", first, "--create")
+    assert "--assume-loaded" in inbox.load(status=1)
+    inbox.run("load", first, "--assume-loaded")
     assert "1 loaded, 1 known" in inbox.load() and inbox.rows() == [(0, 0), (1, 1)]
+    inbox.run("revert", "--file", first.name)
+    assert "0 loaded, 2 known" in inbox.load() and inbox.rows() == [(1, 1)]
+
+
+def test_table_that_is_created_again_takes_several_folders(c):
+    inbox, other = Inbox(c, None), Inbox(c, None)
+    inbox.put("a.csv", csv((0, 0)))
+    other.put("b.csv", csv((1, 1)))
+    for _ in range(2):
+        c.sql(f"DROP TABLE IF EXISTS d.{inbox.name}")
+        inbox.load("--create")
+        inbox.run("load", other.path)
+        assert inbox.rows() == [(0, 0), (1, 1)]
 
 
 def test_remedy_for_a_table_that_is_created_again_and_has_rows_of_no_file(c):

@@ -263,8 +263,8 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(UINT(version_t)), redefined)                                                      \
     F(ADDED(RECORD(kafka_offsets)), kafka_offsets)                                            \
     F(ADDED(BOOL), allows_offset_gaps)                                                        \
-    F(ADDED(RANGE(uint8_t, LISTED_NONE, LISTED_SOME)), listed_rows)                           \
-    F(ADDED(RANGE(uint8_t, EARLIER_FILES_NONE, EARLIER_FILES_REFILLED)), earlier_files)       \
+    F(ADDED(RANGE(uint8_t, LISTED_NONE, LISTED_NAMED)), listed_rows)                          \
+    F(ADDED(RANGE(uint8_t, EARLIER_FILES_NONE, EARLIER_FILES_NAMED)), earlier_files)          \
     F(ADDED(UINT(uint64_t)), files_mark)                                                      \
     F(ADDED(UINT(uint64_t)), guessed_from)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);

@@ -204,14 +204,20 @@ enum { KEPT_COLUMNS_MAX = 8192 };
 RECORD_DECLARE(kept_partitions, KEPT_PARTITIONS_FIELDS);
 
 /* Which of a table's rows came with the files in its list; see file_list.h. Stored: append only. */
-enum listed_rows { LISTED_NONE /* it has no list */, LISTED_ALL, LISTED_SOME };
+enum listed_rows {
+    LISTED_NONE, /* it has no list */
+    LISTED_ALL,  /* with the files of folders */
+    LISTED_SOME,
+    LISTED_NAMED /* all, but some with a file that was named, which may be a dump */
+};
 /* Whether a table may have rows of files that were loaded into another one. Stored: append only. */
 enum earlier_files {
     EARLIER_FILES_NONE,      /* unless it is from a backup */
     EARLIER_FILES_UNSETTLED, /* it has taken the name of a table that had files */
     EARLIER_FILES_SETTLED,   /* the user or a backup has listed them */
-    EARLIER_FILES_DROPPED,   /* it was created after the drop of such a table */
-    EARLIER_FILES_REFILLED   /* likewise, and a file has given it its first rows */
+    /* It was created after the drop of such a table. That ends if a file gives it its first rows. */
+    EARLIER_FILES_DROPPED,
+    EARLIER_FILES_NAMED /* only named files have ended the doubt, which remains for a folder */
 };
 
 struct table {

@@ -76,19 +76,28 @@ bool file_list_may_have_files(const struct table *table)
            table->is_from_backup;
 }
 
+static bool is_unsettled(const struct table *table)
+{
+    return table->earlier_files == EARLIER_FILES_NONE
+               ? table->is_from_backup
+               : table->earlier_files != EARLIER_FILES_SETTLED;
+}
+
+static bool lists_all_rows(const struct table *table)
+{
+    return table->listed_rows == LISTED_ALL || table->listed_rows == LISTED_NAMED;
+}
+
 bool file_list_may_have_copied_rows(const struct table *table)
 {
-    const bool is_unsettled = table->earlier_files == EARLIER_FILES_NONE
-                                  ? table->is_from_backup
-                                  : table->earlier_files != EARLIER_FILES_SETTLED;
-
-    return is_unsettled && may_have_had_rows(table, table->committed);
+    return is_unsettled(table) && table->listed_rows != LISTED_ALL &&
+           may_have_had_rows(table, table->committed);
 }
 
 bool file_list_has_unlisted_rows(const struct table *table)
 {
-    return file_list_may_have_copied_rows(table) && table->listed_rows != LISTED_ALL &&
-           table->earlier_files != EARLIER_FILES_REFILLED;
+    return file_list_may_have_copied_rows(table) && !lists_all_rows(table) &&
+           table->earlier_files != EARLIER_FILES_NAMED;
 }
 
 int file_list_check(const struct state *state, const struct table *table,
@@ -123,6 +132,21 @@ static void name_partitions(const struct catalog *catalog, const struct txn_load
     }
 }
 
+/* Notes what a new entry says about the origin of the table's rows. */
+static void weigh_entry(struct table *table, const struct loaded_file *file, bool has_rows)
+{
+    const bool is_named = file->stamp == 0;
+    /* The user loads the files anew, instead of copying the rows of the dropped table back. */
+    const bool refills = table->earlier_files == EARLIER_FILES_DROPPED &&
+                         table->listed_rows == LISTED_ALL && has_rows;
+
+    if (has_rows && is_named && table->listed_rows == LISTED_ALL)
+        table->listed_rows = LISTED_NAMED;
+    if (is_unsettled(table) && (refills || file->state == FILE_IMPORTED ||
+                                file->state == FILE_REMOVED || file->stamp == LOADED_FILE_ASSUMED))
+        table->earlier_files = is_named ? EARLIER_FILES_NAMED : EARLIER_FILES_SETTLED;
+}
+
 static void add_load(struct state *state, const struct txn *txn, const struct txn_load *load)
 {
     struct table *table = catalog_table_by_id(&state->catalog, load->table);
@@ -139,18 +163,13 @@ static void add_load(struct state *state, const struct txn *txn, const struct tx
     if (table->listed_rows == LISTED_NONE)
         table->listed_rows =
             may_have_had_rows(table, table->committed - 1) ? LISTED_SOME : LISTED_ALL;
-    /* A job that drops its table and loads it anew may then change rows, and name further files. */
-    if (table->earlier_files == EARLIER_FILES_DROPPED && table->listed_rows == LISTED_ALL &&
-        load->rows > 0)
-        table->earlier_files = EARLIER_FILES_REFILLED;
     table->files_mark =
         loaded_file_mark(load->commit_options.condition.files_mark, load->commit_options.files);
     for (const char *at = load->commit_options.files;
          *at != '\0' && loaded_file_parse(&at, &entry.file);) {
         if (entry.file.state == FILE_LOADED && load->rows == 0 && !load->commit_options.overwrite)
             entry.file.state = FILE_EMPTY;
-        if (entry.file.state == FILE_IMPORTED || entry.file.state == FILE_REMOVED)
-            table->earlier_files = EARLIER_FILES_SETTLED;
+        weigh_entry(table, &entry.file, load->rows > 0);
         entry.completed_us = file_list_count(state, load->table) + 1;
         buf_clear(&bytes);
         record_encode(instant_record, &entry, &bytes);
@@ -178,7 +197,7 @@ void file_list_add(struct state *state, const struct txn *txn)
     for (uint32_t i = 0; i < txn->load_count; i++) {
         struct table *table = catalog_table_by_id(&state->catalog, txn->loads[i].table);
 
-        if (table->listed_rows == LISTED_ALL && brings_unlisted_rows(&txn->loads[i]))
+        if (lists_all_rows(table) && brings_unlisted_rows(&txn->loads[i]))
             table->listed_rows = LISTED_SOME;
     }
 }

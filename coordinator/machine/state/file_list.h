@@ -15,10 +15,11 @@ enum file_state file_list_state(const struct table *table, const struct instant 
 
 /* Whether files may have been loaded into the table, or into one that its rows are from. */
 bool file_list_may_have_files(const struct table *table);
-/* Whether the table may have copied rows from a backup, or from a table whose name it took. Even a listed
- * file may be a dump of that table. An imported entry ends the doubt. */
+/* Whether the table may have copied the rows of files from a backup, or from a table whose name it took,
+ * perhaps through a dump. A folder may still hold those files, so a client must not load its unknown ones. */
 bool file_list_may_have_copied_rows(const struct table *table);
-/* Whether some of those rows came without a file. A client must not load unknown files then. */
+/* Whether such rows came without a file, so that a client must not load named files either. The entries of
+ * --assume-loaded end both conditions. */
 bool file_list_has_unlisted_rows(const struct table *table);
 
 /* Checks the files that a new load names. Returns 0, TG_INVALID or TG_LIMIT. */

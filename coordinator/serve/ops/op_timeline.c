@@ -289,8 +289,6 @@ static void begin_response(struct listing *listing, const struct table *table)
             json_member_bool(out, "has_unlisted_rows", true);
         if (file_list_may_have_copied_rows(table))
             json_member_bool(out, "may_have_copied_rows", true);
-        if (table->listed_rows == LISTED_ALL)
-            json_member_bool(out, "lists_all_rows", true);
     }
     print_time(out, "closed", op_state(listing->call)->timestamp_us);
     if (op_state(listing->call)->timeline.expired_us != 0)
