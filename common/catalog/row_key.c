@@ -70,14 +70,12 @@ static uint64_t ordered_word(const struct vector *column, uint32_t row)
 
 static void encode_fixed(const struct vector *column, uint32_t row, struct buf *out)
 {
-    if (buf_reserve(out, KEY_FIXED_MAX) != 0) /* whole words are stored */
-        return;
-    uint8_t *key = out->data + out->len;
+    uint8_t key[KEY_FIXED_MAX];
     key[0] = MARK_VALUE;
     store_u64be(key + 1, ordered_word(column, row));
     if (column->width == 16)
         store_u64be(key + 9, load_u64le(column->fixed + (size_t)row * 16));
-    out->len += 1 + (size_t)column->width;
+    buf_append(out, key, 1 + (size_t)column->width);
 }
 
 static void encode_bytes(struct slice bytes, struct buf *out)
