@@ -125,15 +125,15 @@ void load_known_seek_labels(struct file_load *job)
 {
     struct load_known *known = &job->known;
     struct destination asked = job->destination;
+    const uint64_t first_listed =
+        known->list.committed > 0 ? known->list.entries[0].version : asked.committed + 1;
     bool is_found = false;
 
-    if (known->has_sought_labels || known->list.committed == 0 || !may_lack_entries(job) ||
-        known->list.entries[0].version > SOUGHT_VERSIONS_MAX)
+    if (known->has_sought_labels || !may_lack_entries(job) || first_listed > SOUGHT_VERSIONS_MAX)
         return;
     known->has_sought_labels = true;
     known->checks_labels =
-        derived_label_find_before(&asked, known->list.entries[0].version, &is_found) != 0 ||
-        is_found;
+        derived_label_find_before(&asked, first_listed, &is_found) != 0 || is_found;
 }
 
 bool load_known_has_stamp(const struct file_load *job, const char *name, uint64_t stamp)
@@ -397,6 +397,8 @@ int load_known_select(struct file_load *job)
         return assume_loaded(job);
     if (!job->options->in_folder && load_known_is_ordered(job))
         order_named_files(job);
+    if (job->count >= LOAD_MANY_FILES && job->known.is_kept && job->options->label == NULL)
+        load_known_seek_labels(job);
     for (size_t i = 0; err == 0 && job->options->label == NULL && i < job->count; i++)
         if (is_named(&job->uploads[i]))
             err = import_file(job, &job->uploads[i].file);

@@ -137,15 +137,21 @@ int derived_label_find_before(struct destination *destination, uint64_t version,
 {
     struct earlier_search search = {.version = version};
     char filter[96];
+    int err = 0;
 
-    snprintf(filter, sizeof filter, "version=%" PRIu64, version);
-    int err = destination_visit_instants(destination, filter, note_completion, &search);
-    /* If that version has left the timeline, so have the earlier ones. */
-    if (err == 0 && search.completed_us != 0) {
-        snprintf(filter, sizeof filter, "label=%%25-%.*s&to=%" PRIu64, DIGITS,
-                 "________________________", search.completed_us);
-        err = destination_visit_instants(destination, filter, note_earlier_load, &search);
+    if (version <= destination->committed) {
+        snprintf(filter, sizeof filter, "version=%" PRIu64, version);
+        err = destination_visit_instants(destination, filter, note_completion, &search);
+        /* If that version has left the timeline, so have the earlier ones. */
+        *is_found = false;
+        if (err != 0 || search.completed_us == 0)
+            return err;
     }
+    const size_t len = (size_t)snprintf(filter, sizeof filter, "label=%%25-%.*s", DIGITS,
+                                        "________________________");
+    if (search.completed_us != 0)
+        snprintf(filter + len, sizeof filter - len, "&to=%" PRIu64, search.completed_us);
+    err = destination_visit_instants(destination, filter, note_earlier_load, &search);
     *is_found = search.is_found;
     return err;
 }

@@ -167,6 +167,7 @@ int destination_history(struct destination *d)
     const int err = call(d, "GET", d->table, "_timeline?limit=1", &data);
 
     d->created_us = client_json_uint(data, "created_us");
+    d->committed = client_json_uint(data, "committed");
     d->has_unlisted_rows = json_value_bool(json_value_get(data, "has_unlisted_rows"));
     d->may_repeat_folder = json_value_bool(json_value_get(data, "may_have_copied_rows"));
     return err;

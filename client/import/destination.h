@@ -47,7 +47,8 @@ struct destination {
     char zone[NAME_BYTES];  /* the table's own, or ""; likewise */
     char exact[NAME_BYTES]; /* its property if that binds every load, or ""; likewise */
     bool has_sequence;      /* likewise */
-    uint64_t created_us;    /* this and the next two: set by destination_history */
+    uint64_t created_us;    /* this and the next three: set by destination_history */
+    uint64_t committed;     /* the last version */
     bool has_unlisted_rows; /* of files, perhaps, that a backup or an earlier table had */
     bool may_repeat_folder; /* the same, or a dump may have brought them */
     uint64_t files_end;     /* unless 0, a commit needs a list of one file fewer than this */

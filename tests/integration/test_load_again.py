@@ -321,6 +321,17 @@ def test_loads_of_release_0_4(c):
     assert t.values() == [12]
 
 
+@pytest.mark.parametrize("has_list", [False, True])
+def test_load_of_release_0_4_is_known_among_many_files(c, has_list):
+    t = Table(c)
+    paths = [write(f"day{i}.csv", i) for i in range(1, 21)]
+    t.load_as_release_0_4(paths[0])
+    if has_list:
+        t.run(paths[1])
+    assert t.run(*paths).count(SKIPPED) == 1 + has_list
+    assert t.values() == [sum(range(1, 21))]
+
+
 def test_search_of_the_timeline_is_bounded(c, proxy):
     t = Table(c)
     t.load_as_release_0_4(write("prices.csv", 10))

@@ -912,12 +912,13 @@ def test_file_that_is_rejected_among_others_in_flight_stops_none(c, properties):
         assert sum(b"label: d31_csv" in request for request in proxy.requests) == 2
 
 
-def test_files_need_no_lookup_of_their_labels_after_an_insert(c):
+@pytest.mark.parametrize("are_named", [False, True])
+def test_files_need_no_lookup_of_their_labels_after_an_insert(c, are_named):
     inbox = Inbox(c, UNIQUE)
     c.sql(f"INSERT INTO d.{inbox.name} VALUES (0, 0)")
-    deliver_days(inbox, 20)
+    paths = [inbox.path / name for name in deliver_days(inbox, 20)]
     with proxy_of(inbox) as proxy:
-        inbox.load()
+        inbox.run("load", *(paths if are_named else [inbox.path]))
     assert sum(b"get_load_state" in request for request in proxy.requests) <= 2
     assert_has_days(inbox, range(1, 21))
 
