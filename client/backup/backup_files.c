@@ -35,6 +35,7 @@ static bool keeps_no_lists(const struct backup_session *s, int err, const struct
 struct fetched_list {
     struct buf entries; /* JSON strings, each followed by a comma */
     uint64_t first_version;
+    bool has_stamps;
 };
 
 /* Appends the entries up to the table's version. */
@@ -56,9 +57,13 @@ static int fetch_list(struct backup_session *s, const struct json_value *table,
             cursor = client_json_uint(row, "next_cursor");
             if (client_json_uint(row, "version") > client_json_uint(table, "version"))
                 continue;
+            const char *entry = client_json_str(row, "entry", "");
+            struct loaded_file file;
+
             list->first_version = client_json_uint(row, "version");
-            json_append_cstr(entries, client_json_str(row, "entry", ""));
+            json_append_cstr(entries, entry);
             buf_append_u8(entries, ',');
+            list->has_stamps |= loaded_file_parse(&entry, &file) && file.stamp != 0;
         }
     }
     TG_CHECK_MEMORY(entries->err == 0);
@@ -66,7 +71,7 @@ static int fetch_list(struct backup_session *s, const struct json_value *table,
 }
 
 /* Fails if the table has files that its list lacks. A restored table trusts its list, and would load those
- * again. */
+ * again. It doubts its first folder only if no entry has a stamp. */
 static int check_complete(struct backup_session *s, const struct json_value *table,
                           const struct fetched_list *list)
 {
@@ -78,7 +83,7 @@ static int check_complete(struct backup_session *s, const struct json_value *tab
         err = derived_label_find_before(&d, list->first_version, &has_earlier);
     if (err != 0)
         return tg_fail_with(s->msg, err, &d.msg);
-    if (has_earlier || d.has_unlisted_rows)
+    if (has_earlier || d.has_unlisted_rows || (d.may_repeat_folder && list->has_stamps))
         return tg_fail(s->msg, TG_INCOMPLETE,
                        "the table has rows of files that it may not list, so after a restore, name "
                        "its files with tidegate load --assume-loaded");

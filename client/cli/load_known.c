@@ -126,10 +126,11 @@ void load_known_seek_labels(struct file_load *job)
     struct load_known *known = &job->known;
     struct destination asked = job->destination;
     const uint64_t first_listed =
-        known->list.committed > 0 ? known->list.entries[0].version : asked.committed + 1;
+        known->list.committed > 0 ? known->list.entries[0].version : UINT64_MAX;
     bool is_found = false;
 
-    if (known->has_sought_labels || !may_lack_entries(job) || first_listed > SOUGHT_VERSIONS_MAX)
+    if (known->has_sought_labels || !may_lack_entries(job) ||
+        (known->list.committed > 0 ? first_listed : asked.committed) > SOUGHT_VERSIONS_MAX)
         return;
     known->has_sought_labels = true;
     known->checks_labels =
@@ -204,11 +205,10 @@ static int check_rows_are_listed(struct file_load *job)
         return 0;
     return tg_fail(
         &job->destination.msg, TG_REFUSED,
-        "nothing was loaded: table %s was restored from a backup or has the name of an "
-        "earlier table, and may have rows of files that it does not list; name all files whose "
-        "rows it has with --assume-loaded, once, and their copies and reverted ones. If there are "
-        "none, first "
-        "load one with --force, and name that",
+        "nothing was loaded: table %s was restored from a backup or has the name of an earlier "
+        "table, and may have rows of files that it does not list; name all files whose rows it "
+        "has with --assume-loaded, once, and their copies and reverted ones. If there are none, "
+        "first load one with --force, and name that",
         job->destination.table);
 }
 

@@ -108,7 +108,9 @@ int derived_label_find(struct destination *destination, const struct input_file 
 }
 
 struct earlier_search {
-    uint64_t version, completed_us;
+    uint64_t version;
+    uint64_t completed_us; /* of that version; 0 until it is visible */
+    bool has_version;
     bool is_found;
 };
 
@@ -117,6 +119,7 @@ static bool note_completion(void *data, const struct json_value *instant)
     struct earlier_search *search = data;
 
     search->completed_us = client_json_uint(instant, "completed_us");
+    search->has_version = true;
     return true;
 }
 
@@ -139,12 +142,12 @@ int derived_label_find_before(struct destination *destination, uint64_t version,
     char filter[96];
     int err = 0;
 
-    if (version <= destination->committed) {
+    if (version != UINT64_MAX) {
         snprintf(filter, sizeof filter, "version=%" PRIu64, version);
         err = destination_visit_instants(destination, filter, note_completion, &search);
         /* If that version has left the timeline, so have the earlier ones. */
         *is_found = false;
-        if (err != 0 || search.completed_us == 0)
+        if (err != 0 || !search.has_version)
             return err;
     }
     const size_t len = (size_t)snprintf(filter, sizeof filter, "label=%%25-%.*s", DIGITS,

@@ -26,8 +26,8 @@ void derived_label_print(const struct derived_label *label, uint32_t options,
  * contents. Other errors are those of client_call. */
 int derived_label_find(struct destination *destination, const struct input_file *file,
                        uint32_t options, enum file_state *state);
-/* Sets *is_found to whether the timeline has a load of files under a derived label before `version`. Call
- * it after destination_history. */
+/* Sets *is_found to whether the timeline has a load of files under a derived label before `version`, which
+ * may be UINT64_MAX. */
 int derived_label_find_before(struct destination *destination, uint64_t version, bool *is_found);
 
 #endif

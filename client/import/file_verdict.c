@@ -26,7 +26,9 @@ static const struct known_file *find_same(const struct known_files *list,
     const struct known_file *entry = NULL, *elsewhere = NULL;
 
     while ((entry = known_files_find(list, KNOWN_BY_DIGEST, file, entry)) != NULL) {
-        if (strcmp(entry->name, file->name) != 0)
+        /* Such a copy only repeats an older entry, which knows whether the rows are still there. */
+        if (strcmp(entry->name, file->name) != 0 ||
+            (entry->state == FILE_COPY && entry->stamp == LOADED_FILE_ASSUMED))
             continue;
         if (entry->directory == file->directory)
             return entry;

@@ -505,7 +505,10 @@ def test_replacement_that_is_empty_or_loaded_from_the_folder_needs_no_help(c, is
     c.sql(f"ALTER TABLE {table} REPLACE WITH TABLE {inbox.name}_new")
     inbox.put("d1.csv", csv((1, 1)))
     inbox.load()
-    assert inbox.rows() == [(0, 0), (1, 1)]
+    inbox.run("load", inbox.put("d2.csv", csv((2, 2))))
+    inbox.put("d3.csv", csv((3, 3)))
+    inbox.load()
+    assert inbox.rows() == [(i, i) for i in range(4)]
 
 
 def test_table_that_is_created_again_and_loaded_from_the_folder_needs_no_help(c):
@@ -581,6 +584,24 @@ def test_restore_does_not_vouch_for_a_dump(c, tmp_path):
     assert len(c.scan("t", db="undumped")) == 1
 
 
+def test_restore_does_not_vouch_for_a_dump_beside_a_folder(c, tmp_path):
+    inbox, other = Inbox(c, None), Inbox(c, None)
+    inbox.put("d0.csv", csv((0, 0)))
+    other.put("e1.csv", csv((1, 1)))
+    (tmp_path / "dump.csv").write_text("v,id\n0,0\n")
+
+    def run(*args, status=0):
+        return tide.run("tidegate", *args, status=status, env=inbox.env)
+
+    run("load", "mixed.t", inbox.path, "--create")
+    run("load", "mixed.new", tmp_path / "dump.csv", "--create")
+    run("load", "mixed.new", other.path)
+    c.sql("ALTER TABLE mixed.t REPLACE WITH TABLE new")
+    assert "lacks the list of files" in run("backup", "create", tmp_path / "backup", "-D", "mixed")
+    run("backup", "restore", tmp_path / "backup", "-D", "unmixed")
+    assert "--assume-loaded" in run("load", "unmixed.t", inbox.path, status=1)
+
+
 def test_known_file_that_is_assumed_loaded_can_still_be_reverted(c):
     inbox = Inbox(c, None)
     first, _ = (inbox.put(f"d{i}.csv", csv((i, i))) for i in range(2))
@@ -592,6 +613,7 @@ def test_known_file_that_is_assumed_loaded_can_still_be_reverted(c):
     assert "1 loaded, 1 known" in inbox.load() and inbox.rows() == [(0, 0), (1, 1)]
     inbox.run("revert", "--file", first.name)
     assert "0 loaded, 2 known" in inbox.load() and inbox.rows() == [(1, 1)]
+    assert "reverted" in inbox.run("load", first)
 
 
 def test_table_that_is_created_again_takes_several_folders(c):

@@ -136,8 +136,8 @@ static void name_partitions(const struct catalog *catalog, const struct txn_load
 static void weigh_entry(struct table *table, const struct loaded_file *file, bool has_rows)
 {
     const bool is_named = file->stamp == 0;
-    /* The user loads the files anew, instead of copying the rows of the dropped table back. */
-    const bool refills = table->earlier_files == EARLIER_FILES_DROPPED &&
+    /* The user loads the files anew, instead of copying the rows of the earlier table back. */
+    const bool refills = (table->earlier_files == EARLIER_FILES_DROPPED || !is_named) &&
                          table->listed_rows == LISTED_ALL && has_rows;
 
     if (has_rows && is_named && table->listed_rows == LISTED_ALL)
