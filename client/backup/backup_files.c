@@ -33,9 +33,9 @@ static bool keeps_no_lists(const struct backup_session *s, int err, const struct
 }
 
 struct fetched_list {
-    struct buf entries; /* JSON strings, each followed by a comma */
+    struct buf entries; /* each followed by a comma */
     uint64_t first_version;
-    bool has_stamps;
+    bool may_repeat_folder; /* as in struct destination */
 };
 
 /* Appends the entries up to the table's version. */
@@ -58,12 +58,12 @@ static int fetch_list(struct backup_session *s, const struct json_value *table,
             if (client_json_uint(row, "version") > client_json_uint(table, "version"))
                 continue;
             const char *entry = client_json_str(row, "entry", "");
-            struct loaded_file file;
 
+            if (loaded_file_count(entry) != 1)
+                return tg_fail(s->msg, TG_CORRUPT, "the server sent an invalid entry");
             list->first_version = client_json_uint(row, "version");
-            json_append_cstr(entries, entry);
+            buf_append_str(entries, entry);
             buf_append_u8(entries, ',');
-            list->has_stamps |= loaded_file_parse(&entry, &file) && file.stamp != 0;
         }
     }
     TG_CHECK_MEMORY(entries->err == 0);
@@ -71,9 +71,9 @@ static int fetch_list(struct backup_session *s, const struct json_value *table,
 }
 
 /* Fails if the table has files that its list lacks. A restored table trusts its list, and would load those
- * again. It doubts its first folder only if no entry has a stamp. */
+ * again. */
 static int check_complete(struct backup_session *s, const struct json_value *table,
-                          const struct fetched_list *list)
+                          struct fetched_list *list)
 {
     struct destination d = destination_of(s, table);
     bool has_earlier = false;
@@ -83,11 +83,35 @@ static int check_complete(struct backup_session *s, const struct json_value *tab
         err = derived_label_find_before(&d, list->first_version, &has_earlier);
     if (err != 0)
         return tg_fail_with(s->msg, err, &d.msg);
-    if (has_earlier || d.has_unlisted_rows || (d.may_repeat_folder && list->has_stamps))
+    list->may_repeat_folder = d.may_repeat_folder;
+    if (has_earlier || d.has_unlisted_rows)
         return tg_fail(s->msg, TG_INCOMPLETE,
                        "the table has rows of files that it may not list, so after a restore, name "
                        "its files with tidegate load --assume-loaded");
     return 0;
+}
+
+/* Appends the entries as JSON strings. A restored table takes a folder only if an entry has a stamp, so the
+ * stamps pass on whether this table would. */
+static void print_entries(struct fetched_list *list, struct buf *out)
+{
+    struct buf text = BUF_INIT;
+    struct loaded_file file;
+    const char *at = buf_cstr(&list->entries);
+
+    TG_CHECK_MEMORY(at != NULL);
+    while (loaded_file_parse(&at, &file)) {
+        if (list->may_repeat_folder)
+            file.stamp = 0;
+        else if (file.stamp == 0 && file.state != FILE_COPY)
+            file.stamp = LOADED_FILE_ASSUMED;
+        buf_append_str(out, text.len > 0 ? "," : "");
+        buf_clear(&text);
+        loaded_file_print(&file, &text);
+        TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+        json_append_cstr(out, buf_cstr(&text));
+    }
+    buf_close(&text);
 }
 
 /* Appends a member and a comma to `lists` if the table has files. */
@@ -97,9 +121,11 @@ static int fetch_table(struct backup_session *s, const struct json_value *table,
     struct fetched_list list = {.entries = BUF_INIT};
     int err = client_json_uint(table, "version") > 0 ? fetch_list(s, table, &list) : 0;
 
-    if (err == 0 && list.entries.len > 0 && (err = check_complete(s, table, &list)) == 0)
-        buf_printf(lists, "\"%" PRIu64 "\":[%.*s],", client_json_uint(table, "id"),
-                   (int)list.entries.len - 1, (const char *)list.entries.data);
+    if (err == 0 && list.entries.len > 0 && (err = check_complete(s, table, &list)) == 0) {
+        buf_printf(lists, "\"%" PRIu64 "\":[", client_json_uint(table, "id"));
+        print_entries(&list, lists);
+        buf_append_str(lists, "],");
+    }
     buf_close(&list.entries);
     if (err == 0 || backup_is_disconnected(err))
         return err;

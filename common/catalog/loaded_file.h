@@ -25,7 +25,7 @@ enum file_state {
 /* What becomes of new contents under a known name. Stored: append only. */
 enum file_change { FILE_CHANGE_UNSET, FILE_CHANGE_REFUSE, FILE_CHANGE_ADD, FILE_CHANGE_REPLACE };
 
-/* A file has a stamp only if it came with its folder, or this one if it was named with --assume-loaded. */
+/* A file has a stamp only if it came with its folder, or this one from --assume-loaded or a backup. */
 enum { LOADED_FILE_ASSUMED = 1 };
 
 #define LOADED_FILE_FIELDS(F)                                                               \

@@ -597,7 +597,7 @@ def test_restore_does_not_vouch_for_a_dump_beside_a_folder(c, tmp_path):
     run("load", "mixed.new", tmp_path / "dump.csv", "--create")
     run("load", "mixed.new", other.path)
     c.sql("ALTER TABLE mixed.t REPLACE WITH TABLE new")
-    assert "lacks the list of files" in run("backup", "create", tmp_path / "backup", "-D", "mixed")
+    run("backup", "create", tmp_path / "backup", "-D", "mixed")
     run("backup", "restore", tmp_path / "backup", "-D", "unmixed")
     assert "--assume-loaded" in run("load", "unmixed.t", inbox.path, status=1)
 
