@@ -498,6 +498,8 @@ void loop_close(struct loop *loop)
 {
     if (loop == NULL)
         return;
+    /* A stop that no loop_run has taken would end the wait below, and leave requests behind. */
+    atomic_store(&loop->stopping, false);
     /* Unreference our own handles, so that uv_run returns once all others are closed. */
     uv_unref((uv_handle_t *)&loop->wake);
     uv_unref((uv_handle_t *)&loop->before_poll);
