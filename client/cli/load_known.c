@@ -397,7 +397,9 @@ int load_known_select(struct file_load *job)
         return assume_loaded(job);
     if (!job->options->in_folder && load_known_is_ordered(job))
         order_named_files(job);
-    if (job->count >= LOAD_MANY_FILES && job->known.is_kept && job->options->label == NULL)
+    /* An older client may have loaded files since the list began, and the search would miss those. */
+    if (job->count >= LOAD_MANY_FILES && job->known.is_kept && job->known.list.committed == 0 &&
+        job->options->label == NULL)
         load_known_seek_labels(job);
     for (size_t i = 0; err == 0 && job->options->label == NULL && i < job->count; i++)
         if (is_named(&job->uploads[i]))

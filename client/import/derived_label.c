@@ -132,7 +132,8 @@ static bool note_earlier_load(void *data, const struct json_value *instant)
 
     search->is_found = version != 0 && version < search->version && dash != NULL &&
                        strspn(dash + 1, "0123456789abcdef") == DIGITS &&
-                       !slice_equal_str(slice_of(label, (size_t)(dash - label)), PIPE_NAME);
+                       (search->version == UINT64_MAX || /* files may have come with the pipe */
+                        !slice_equal_str(slice_of(label, (size_t)(dash - label)), PIPE_NAME));
     return search->is_found;
 }
 

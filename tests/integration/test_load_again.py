@@ -332,6 +332,16 @@ def test_load_of_release_0_4_is_known_among_many_files(c, has_list):
     assert t.values() == [sum(range(1, 21))]
 
 
+def test_load_of_release_0_4_after_the_list_began_is_known_among_many_files(c):
+    t = Table(c)
+    paths = [write(f"day{i}.csv", i) for i in range(1, 21)]
+    c.sql(f"INSERT INTO d.{t.name} VALUES (1, 0)")
+    t.run(paths[0])
+    t.load_as_release_0_4(paths[1])
+    assert t.run(*paths).count(SKIPPED) == 2
+    assert t.values() == [sum(range(1, 21))]
+
+
 def test_search_of_the_timeline_is_bounded(c, proxy):
     t = Table(c)
     t.load_as_release_0_4(write("prices.csv", 10))
