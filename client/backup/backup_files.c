@@ -80,7 +80,8 @@ static int check_complete(struct backup_session *s, const struct json_value *tab
     int err = destination_history(&d);
 
     if (err == 0 && list->first_version > 1)
-        err = derived_label_find_before(&d, list->first_version, &has_earlier);
+        err = derived_label_find_unlisted(&d, &(struct known_files){0}, list->first_version - 1,
+                                          &has_earlier);
     if (err != 0)
         return tg_fail_with(s->msg, err, &d.msg);
     list->may_repeat_folder = d.may_repeat_folder;

@@ -79,14 +79,6 @@ int load_known_commit_notes(struct file_load *job)
                    reason.text);
 }
 
-/* Whether some of the table's files may have no entry, because it got them below feature level 6. */
-static bool may_lack_entries(const struct file_load *job)
-{
-    const struct known_files *list = &job->known.list;
-
-    return job->destination.has_version && (list->committed == 0 || list->entries[0].version > 1);
-}
-
 int load_known_update(struct file_load *job)
 {
     struct load_known *known = &job->known;
@@ -110,13 +102,17 @@ int load_known_update(struct file_load *job)
         known_files_close(&known->list);
         buf_clear(&known->notes);
         known->is_kept = known->has_sought_labels = false;
+        known->last_unlisted = 0;
         if (d->table_id == 0 || (err = destination_history(d)) != 0)
             return err;
     }
     err = job->options->label != NULL ? file_requests_check_room(d, job->count, &known->is_full)
                                       : file_requests_update(d, &known->list);
     known->is_kept = err == 0;
-    known->checks_labels |= !known->has_sought_labels && may_lack_entries(job);
+    if (!is_same_table) {
+        known->last_unlisted = known_files_last_gap(&known->list, d->committed);
+        known->checks_labels |= known->last_unlisted != 0;
+    }
     return err == TG_UNSUPPORTED ? 0 : err;
 }
 
@@ -125,16 +121,15 @@ void load_known_seek_labels(struct file_load *job)
 {
     struct load_known *known = &job->known;
     struct destination asked = job->destination;
-    const uint64_t first_listed =
-        known->list.committed > 0 ? known->list.entries[0].version : UINT64_MAX;
     bool is_found = false;
 
-    if (known->has_sought_labels || !may_lack_entries(job) ||
-        (known->list.committed > 0 ? first_listed : asked.committed) > SOUGHT_VERSIONS_MAX)
+    if (known->has_sought_labels || known->last_unlisted == 0 ||
+        known->last_unlisted > SOUGHT_VERSIONS_MAX)
         return;
     known->has_sought_labels = true;
     known->checks_labels =
-        derived_label_find_before(&asked, first_listed, &is_found) != 0 || is_found;
+        derived_label_find_unlisted(&asked, &known->list, known->last_unlisted, &is_found) != 0 ||
+        is_found;
 }
 
 bool load_known_has_stamp(const struct file_load *job, const char *name, uint64_t stamp)
@@ -397,9 +392,7 @@ int load_known_select(struct file_load *job)
         return assume_loaded(job);
     if (!job->options->in_folder && load_known_is_ordered(job))
         order_named_files(job);
-    /* An older client may have loaded files since the list began, and the search would miss those. */
-    if (job->count >= LOAD_MANY_FILES && job->known.is_kept && job->known.list.committed == 0 &&
-        job->options->label == NULL)
+    if (job->count >= LOAD_MANY_FILES && job->known.is_kept && job->options->label == NULL)
         load_known_seek_labels(job);
     for (size_t i = 0; err == 0 && job->options->label == NULL && i < job->count; i++)
         if (is_named(&job->uploads[i]))

@@ -7,8 +7,8 @@
 
 /* Brings job->known up to date. Call it after load_table_prepare. */
 int load_known_update(struct file_load *job);
-/* Searches the versions before the table's first listed file for a derived label, once. If there is none, as
- * after an INSERT or an ALTER TABLE, further files need no request for theirs. */
+/* Searches the versions without an entry for a derived label, once. If there is none, as after an INSERT or an
+ * ALTER TABLE, further files need no request for theirs. */
 void load_known_seek_labels(struct file_load *job);
 /* Whether the result depends on the order of the files. */
 bool load_known_is_ordered(const struct file_load *job);

@@ -20,7 +20,8 @@ size_t load_label_count_pipes(const struct file_load *job)
     return count;
 }
 
-/* A load that repeats files gets the position in the list as well, because the plain label is taken. */
+/* A load that repeats files gets the position in the list as well, because the plain label is taken. One
+ * without files gets a suffix, so that nobody takes it for a load of files that the list lacks. */
 static void derive_label(struct file_load *job)
 {
     const struct load_known *known = &job->known;
@@ -31,7 +32,9 @@ static void derive_label(struct file_load *job)
         derived_label_add(&derived, &job->uploads[i].file, job->pipe_id);
     derived_label_print(&derived, (uint32_t)(job->options->identity ^ job->destination.created_us),
                         label);
-    if (known->repeats && !job->options->overwrites)
+    if (load_label_count_pipes(job) == job->count)
+        snprintf(label + strlen(label), LABEL_BYTES - strlen(label), "-pipe");
+    else if (known->repeats && !job->options->overwrites)
         snprintf(label + strlen(label), LABEL_BYTES - strlen(label), "-%" PRIu64,
                  known->is_kept ? known->list.committed + 1u : job->pipe_id);
     job->destination.label = label;

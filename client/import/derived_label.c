@@ -107,55 +107,53 @@ int derived_label_find(struct destination *destination, const struct input_file 
                                                                                       : err;
 }
 
-struct earlier_search {
-    uint64_t version;
+struct unlisted_search {
+    const struct known_files *list;
+    uint64_t last;
     uint64_t completed_us; /* of that version; 0 until it is visible */
-    bool has_version;
+    bool has_last;
     bool is_found;
 };
 
 static bool note_completion(void *data, const struct json_value *instant)
 {
-    struct earlier_search *search = data;
+    struct unlisted_search *search = data;
 
     search->completed_us = client_json_uint(instant, "completed_us");
-    search->has_version = true;
+    search->has_last = true;
     return true;
 }
 
-static bool note_earlier_load(void *data, const struct json_value *instant)
+/* A label that begins with PIPE_NAME counts too, because files may have come with the pipe. */
+static bool note_unlisted_load(void *data, const struct json_value *instant)
 {
-    struct earlier_search *search = data;
+    struct unlisted_search *search = data;
     const uint64_t version = client_json_uint(instant, "version");
-    const char *label = client_json_str(instant, "label", "");
-    const char *dash = strrchr(label, '-');
+    const char *dash = strrchr(client_json_str(instant, "label", ""), '-');
 
-    search->is_found = version != 0 && version < search->version && dash != NULL &&
+    search->is_found = version != 0 && version <= search->last && dash != NULL &&
                        strspn(dash + 1, "0123456789abcdef") == DIGITS &&
-                       (search->version == UINT64_MAX || /* files may have come with the pipe */
-                        !slice_equal_str(slice_of(label, (size_t)(dash - label)), PIPE_NAME));
+                       !known_files_has_version(search->list, version);
     return search->is_found;
 }
 
-int derived_label_find_before(struct destination *destination, uint64_t version, bool *is_found)
+int derived_label_find_unlisted(struct destination *destination, const struct known_files *list,
+                                uint64_t last, bool *is_found)
 {
-    struct earlier_search search = {.version = version};
+    struct unlisted_search search = {.list = list, .last = last};
     char filter[96];
-    int err = 0;
 
-    if (version != UINT64_MAX) {
-        snprintf(filter, sizeof filter, "version=%" PRIu64, version);
-        err = destination_visit_instants(destination, filter, note_completion, &search);
-        /* If that version has left the timeline, so have the earlier ones. */
-        *is_found = false;
-        if (err != 0 || !search.has_version)
-            return err;
-    }
+    *is_found = false;
+    snprintf(filter, sizeof filter, "version=%" PRIu64, last);
+    int err = destination_visit_instants(destination, filter, note_completion, &search);
+    /* If that version has left the timeline, so have the earlier ones. */
+    if (err != 0 || !search.has_last)
+        return err;
     const size_t len = (size_t)snprintf(filter, sizeof filter, "label=%%25-%.*s", DIGITS,
                                         "________________________");
     if (search.completed_us != 0)
         snprintf(filter + len, sizeof filter - len, "&to=%" PRIu64, search.completed_us);
-    err = destination_visit_instants(destination, filter, note_earlier_load, &search);
+    err = destination_visit_instants(destination, filter, note_unlisted_load, &search);
     *is_found = search.is_found;
     return err;
 }

@@ -6,7 +6,7 @@
 
 #include "client/import/destination.h"
 #include "client/import/input_file.h"
-#include "common/catalog/loaded_file.h"
+#include "client/import/known_files.h"
 
 /* Starts zeroed. */
 struct derived_label {
@@ -26,8 +26,9 @@ void derived_label_print(const struct derived_label *label, uint32_t options,
  * contents. Other errors are those of client_call. */
 int derived_label_find(struct destination *destination, const struct input_file *file,
                        uint32_t options, enum file_state *state);
-/* Sets *is_found to whether the timeline has a load of files under a derived label before `version`, which
- * may be UINT64_MAX. */
-int derived_label_find_before(struct destination *destination, uint64_t version, bool *is_found);
+/* Sets *is_found to whether the timeline has a load under a derived label, up to version `last`, that
+ * `list` lacks. */
+int derived_label_find_unlisted(struct destination *destination, const struct known_files *list,
+                                uint64_t last, bool *is_found);
 
 #endif

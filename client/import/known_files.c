@@ -31,6 +31,26 @@ static bool has_key(const struct known_file *entry, enum known_index index,
            (index == KNOWN_BY_DIRECTORY || strcmp(entry->name, file->name) == 0);
 }
 
+static int by_version(const void *version, const void *entry)
+{
+    const uint64_t a = *(const uint64_t *)version, b = ((const struct known_file *)entry)->version;
+
+    return (a > b) - (a < b);
+}
+
+bool known_files_has_version(const struct known_files *list, uint64_t version)
+{
+    return list->committed > 0 && bsearch(&version, list->entries, list->committed,
+                                          sizeof *list->entries, by_version) != NULL;
+}
+
+uint64_t known_files_last_gap(const struct known_files *list, uint64_t last)
+{
+    for (uint32_t i = list->committed; i-- > 0 && list->entries[i].version >= last;)
+        last -= list->entries[i].version == last;
+    return last;
+}
+
 bool known_files_has_later_name(const struct known_files *list, const char *name, unsigned readings)
 {
     for (enum date_reading reading = 0; list->count > 0 && reading < DATE_READINGS; reading++)

@@ -63,11 +63,18 @@ class Table:
         feed = "sh", "-c", f'printf "id,v\\n1,{value}\\n" | "$@"', "sh"
         return self.run("-", *args, prefix=feed, **kwargs)
 
-    def load_as_release_0_4(self, *paths):
-        """Commits the files as that release did: under the derived label, and without an entry."""
+    def load_as_release_0_4(self, *paths, with_pipe=False):
+        """Commits the files as that release did: under the derived label, and without an entry.
+
+        The rows of a set have the set's label, and each file's own label commits without rows.
+        """
         label = label_in(self.run(*paths, "--two-phase"))
         self.c.two_phase({"txn_operation": "abort", "label": label})
         body = "id,v\n" + "".join(Path(path).read_text().partition("\n")[2] for path in paths)
+        if with_pipe:
+            for operation in "begin", "commit":
+                assert self.user.txn(operation, label=label).json()["status"] == "Success"
+            label = f"load-{next(numbers):024}"
         self.c.load_ok(self.name, body, CSV | {"label": label})
 
     def version(self):
@@ -321,25 +328,19 @@ def test_loads_of_release_0_4(c):
     assert t.values() == [12]
 
 
-@pytest.mark.parametrize("has_list", [False, True])
-def test_load_of_release_0_4_is_known_among_many_files(c, has_list):
-    t = Table(c)
-    paths = [write(f"day{i}.csv", i) for i in range(1, 21)]
-    t.load_as_release_0_4(paths[0])
-    if has_list:
-        t.run(paths[1])
-    assert t.run(*paths).count(SKIPPED) == 1 + has_list
-    assert t.values() == [sum(range(1, 21))]
-
-
-def test_load_of_release_0_4_after_the_list_began_is_known_among_many_files(c):
-    t = Table(c)
-    paths = [write(f"day{i}.csv", i) for i in range(1, 21)]
-    c.sql(f"INSERT INTO d.{t.name} VALUES (1, 0)")
-    t.run(paths[0])
-    t.load_as_release_0_4(paths[1])
-    assert t.run(*paths).count(SKIPPED) == 2
-    assert t.values() == [sum(range(1, 21))]
+@pytest.mark.parametrize("way", ["named", "folder"])
+@pytest.mark.parametrize("listed", [(), (0,), (0, 2)], ids=["no-list", "before", "around"])
+@pytest.mark.parametrize("company", ["alone", "pipe"])
+def test_load_of_release_0_4_is_known_wherever_the_list_began(c, way, listed, company):
+    t = Table(c, DUPLICATE)
+    paths = [write(f"{t.name}/day{i:02}.csv", i) for i in range(1, 21)]
+    for i in listed[:1]:
+        t.run(paths[i])
+    t.load_as_release_0_4(paths[9], with_pipe=company == "pipe")
+    for i in listed[1:]:
+        t.run(paths[i])
+    t.run(*(paths if way == "named" else (t.name, "--min-age", "0")))
+    assert t.values() == list(range(1, 21))
 
 
 def test_search_of_the_timeline_is_bounded(c, proxy):
