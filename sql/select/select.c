@@ -12,7 +12,7 @@
 #include "sql/select/sort_bound.h"
 
 /* A sort that could use a bound starts again with one after this many rows. Fewer are not worth two passes. */
-enum { UNBOUNDED_SORT_ROWS = 16384 };
+enum { UNBOUNDED_SORT_ROWS = 8192 };
 
 struct run {
     struct sql_context *ctx;
@@ -131,6 +131,21 @@ static bool ignores_order(const struct run *r)
     return r->select->group_by.count == 0;
 }
 
+/* Rows may arrive in any order unless some of the result tie, or its last one ties with the next. In that case
+ * they are read again in their usual order, so that the same statement always has the same result. */
+static void sort_bounded_rows(struct run *r, const struct sql_source_table *table,
+                              struct sql_scan *scan)
+{
+    struct sorter *sorter = &r->plan.sorter;
+
+    sorter->limit++;
+    for (bool is_done = false; !is_done && r->ctx->err == 0; scan->any_order = false) {
+        sorter_clear(sorter);
+        table->scan(table->data, scan);
+        is_done = !scan->any_order || !sorter_has_ties(r->ctx, sorter);
+    }
+}
+
 static void read_table(struct run *r, const struct sql_source_table *table)
 {
     const struct select_plan *plan = &r->plan;
@@ -165,12 +180,13 @@ static void read_table(struct run *r, const struct sql_source_table *table)
     else
         add_rows(r, table->vectors, table->rows);
     if (r->unbounded_rows >= KNOB(UNBOUNDED_SORT_ROWS) && r->ctx->err == 0) {
-        sorter_clear(&r->plan.sorter);
-        scan.rows = add_rows;
-        select.where =
+        const struct sort_bound bound =
             sort_bound_find(r->ctx, &builder, table, &scan, &plan->sorter, (uint32_t)bounded);
-        if (r->ctx->err == 0)
-            table->scan(table->data, &scan);
+
+        select.where = bound.where;
+        scan.rows = add_rows;
+        scan.any_order = !bound.has_ties;
+        sort_bounded_rows(r, table, &scan);
     }
     sql_tree_close(&tree);
 }

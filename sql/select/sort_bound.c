@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A first pass reads only the first sort column, and keeps the best value of every few rows. The n-th best of
  * those is a bound that at least n rows reach. As a condition of the second pass, it lets replicas skip the other
- * columns of nearly all blocks. That pass returns its rows in the usual order, so ties come out the same. */
+ * columns of nearly all blocks. */
 #include "sql/select/sort_bound.h"
 
 #include <math.h>
@@ -120,10 +120,9 @@ static struct sql_node *up_to(struct sql_builder *b, struct sql_node *column,
     return is_null != NULL ? sql_node_call(b, "or", reaches, is_null) : reaches;
 }
 
-const struct sql_node *sort_bound_find(struct sql_context *ctx, struct sql_builder *builder,
-                                       const struct sql_source_table *table,
-                                       const struct sql_scan *scan, const struct sorter *sorter,
-                                       uint32_t column)
+struct sort_bound sort_bound_find(struct sql_context *ctx, struct sql_builder *builder,
+                                  const struct sql_source_table *table, const struct sql_scan *scan,
+                                  const struct sorter *sorter, uint32_t column)
 {
     struct sql_node *where = (struct sql_node *)scan->select->where; /* not modified */
     struct search s = {.ctx = ctx,
@@ -138,6 +137,7 @@ const struct sql_node *sort_bound_find(struct sql_context *ctx, struct sql_build
     first.columns = &s.column;
     first.rows = add_values;
     first.data = &s;
+    first.any_order = true;
     if (s.sorter.keys != NULL &&
         row_buffer_add_column(ctx, &s.sorter.rows, table->columns[column].type) &&
         row_buffer_add_column(ctx, &s.best, table->columns[column].type)) {
@@ -145,7 +145,9 @@ const struct sql_node *sort_bound_find(struct sql_context *ctx, struct sql_build
         s.sorter.keys[0].column = 0;
         table->scan(table->data, &first);
     }
-    if (ctx->err == 0 && s.sorter.rows.rows >= sorter->limit && sorter_sort(ctx, &s.sorter))
+    const bool has_ties = ctx->err == 0 && sorter_has_ties(ctx, &s.sorter);
+
+    if (ctx->err == 0 && s.sorter.rows.rows >= sorter->limit)
         bound = up_to(builder, names_node(builder, table, column), s.sorter.keys,
                       s.sorter.rows.columns, s.sorter.order[sorter->limit - 1]);
     if (bound != NULL && where != NULL)
@@ -155,5 +157,5 @@ const struct sql_node *sort_bound_find(struct sql_context *ctx, struct sql_build
     /* A condition near the limits on its size must still be read. */
     const bool fits = bound != NULL && builder->lexer.err == 0 &&
                       bound->terms < SQL_NODES_MAX / 2 && bound->depth < SQL_DEPTH_MAX / 2;
-    return fits ? bound : where;
+    return (struct sort_bound){fits ? bound : where, has_ties};
 }

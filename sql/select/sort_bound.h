@@ -9,11 +9,16 @@
 int sort_bound_column(const struct select_plan *plan, const struct sql_select *select,
                       const struct sql_source_table *table);
 
-/* Reads that column of the rows that `scan` selects. Returns the scan's condition, narrowed so that it keeps at
- * least the rows up to the sorter's limit, and their ties. Errors are reported with sql_fail(). */
-const struct sql_node *sort_bound_find(struct sql_context *ctx, struct sql_builder *builder,
-                                       const struct sql_source_table *table,
-                                       const struct sql_scan *scan, const struct sorter *sorter,
-                                       uint32_t column);
+struct sort_bound {
+    /* The scan's condition, narrowed so that it keeps at least the rows up to the sorter's limit, and their
+     * ties. */
+    const struct sql_node *where;
+    bool has_ties; /* some of those rows are known to be equal in that column */
+};
+
+/* Reads that column of the rows that `scan` selects. Errors are reported with sql_fail(). */
+struct sort_bound sort_bound_find(struct sql_context *ctx, struct sql_builder *builder,
+                                  const struct sql_source_table *table, const struct sql_scan *scan,
+                                  const struct sorter *sorter, uint32_t column);
 
 #endif

@@ -3,6 +3,7 @@
 #include "sql/select/sorter.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
@@ -95,6 +96,16 @@ bool sorter_add(struct sql_context *ctx, struct sorter *s, const struct vector *
         s->rows.rows / 2 >= s->limit)
         trim(ctx, s);
     return ctx->err == 0;
+}
+
+bool sorter_has_ties(struct sql_context *ctx, struct sorter *s)
+{
+    const uint64_t count = sorter_sort(ctx, s) ? MIN(s->rows.rows, s->limit) : 0;
+
+    for (uint32_t i = 1; i < count; i++)
+        if (compare_rows(s, s->rows.columns, s->order[i - 1], s->order[i]) == 0)
+            return true;
+    return false;
 }
 
 void sorter_clear(struct sorter *s)

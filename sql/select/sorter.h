@@ -26,6 +26,8 @@ bool sorter_add(struct sql_context *ctx, struct sorter *s, const struct vector *
                 uint32_t rows);
 /* Sets s->order to the indexes of s->rows in sorted order. Equal rows stay in order of arrival. */
 bool sorter_sort(struct sql_context *ctx, struct sorter *s);
+/* Whether two of the first `limit` rows are equal, so that their order of arrival shows. Sorts them. */
+bool sorter_has_ties(struct sql_context *ctx, struct sorter *s);
 /* Forgets the rows so far. */
 void sorter_clear(struct sorter *s);
 void sorter_close(struct sql_context *ctx, struct sorter *s);

@@ -59,3 +59,17 @@ def test_rows_are_those_of_a_whole_sort(c, key):
         limit, offset = rng.choice([(1, 0), (10, 0), (10, 5), (60, 0)])
         found = c.sql(f"{select} {limit} OFFSET {offset}")["data"]
         assert found == expected[offset : offset + limit], select
+
+
+def test_rows_that_tie_at_the_limit_keep_their_order_among_threads(c):
+    rng, rows = tide.seeded_random(), 100_000
+    c.create_table("tied", "k INT, v INT, w INT", key="DUPLICATE", buckets=8, replicas=1)
+    values = [-k for k in range(rows)]
+    for k in rng.sample(range(3, rows), 40):
+        values[k] = -2
+    c.load_ok("tied", "".join(f"{k}\t{v}\t0\n" for k, v in enumerate(values)).encode())
+    expected = c.sql("SELECT * FROM d.tied ORDER BY v DESC LIMIT 1001")["data"]
+    for limit in [2, 3, 4] * 3:
+        assert (
+            c.sql(f"SELECT * FROM d.tied ORDER BY v DESC LIMIT {limit}")["data"] == expected[:limit]
+        )
