@@ -70,12 +70,19 @@ static uint64_t ordered_word(const struct vector *column, uint32_t row)
 
 static void encode_fixed(const struct vector *column, uint32_t row, struct buf *out)
 {
-    uint8_t key[KEY_FIXED_MAX];
-    key[0] = MARK_VALUE;
-    store_u64be(key + 1, ordered_word(column, row));
-    if (column->width == 16)
-        store_u64be(key + 9, load_u64le(column->fixed + (size_t)row * 16));
-    buf_append(out, key, 1 + (size_t)column->width);
+    const uint64_t word = ordered_word(column, row);
+    const size_t width = column->width;
+    uint8_t *key = buf_extend(out, 1 + width);
+
+    if (key == NULL)
+        return;
+    *key++ = MARK_VALUE;
+    if (width >= sizeof word)
+        store_u64be(key, word);
+    for (size_t i = 0; width < sizeof word && i < width; i++)
+        key[i] = (uint8_t)(word >> (56 - 8 * i));
+    if (width == 16)
+        store_u64be(key + 8, load_u64le(column->fixed + (size_t)row * 16));
 }
 
 static void encode_bytes(struct slice bytes, struct buf *out)

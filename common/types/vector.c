@@ -7,7 +7,8 @@
 enum {
     VECTOR_ROWS_MIN = 64,    /* initial row capacity */
     VECTOR_BYTES_MIN = 1024, /* initial byte capacity */
-    VECTOR_SLACK = 16        /* lets 16-byte copies overrun the end */
+    PREFETCH_ROWS = 12,
+    VECTOR_SLACK = 16 /* lets 16-byte copies overrun the end */
 };
 
 void vector_init(struct vector *vector, struct column_type type)
@@ -257,6 +258,14 @@ static inline void copy_string(uint8_t *to, struct slice value)
         memcpy(to, value.data, value.len);
 }
 
+/* A sort takes rows from all over a vector that exceeds the cache. */
+static inline void prefetch_string(struct slice value)
+{
+    __builtin_prefetch(value.data);
+    __builtin_prefetch(value.data + value.len / 2);
+    __builtin_prefetch(value.data + value.len);
+}
+
 static void gather_bytes(struct vector *vector, const struct vector *from, const uint32_t *order,
                          uint32_t count)
 {
@@ -266,6 +275,8 @@ static void gather_bytes(struct vector *vector, const struct vector *from, const
     uint32_t *ends = vector->ends + vector->rows;
     for (uint32_t i = 0; i < count; i++) {
         struct slice bytes = vector_bytes(&source, order[i]);
+        if (i + PREFETCH_ROWS < count)
+            prefetch_string(vector_bytes(&source, order[i + PREFETCH_ROWS]));
         copy_string(to, bytes);
         to += bytes.len;
         ends[i] = (uint32_t)(to - start);

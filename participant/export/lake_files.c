@@ -18,7 +18,8 @@ enum {
     LARGE_BATCH_BYTES = 16 * 1024 * 1024,
     BATCH_COPIES = 3,
     SMALL_FRACTION = 4, /* of either limit */
-    DELETE_BATCH_ROWS = 1024
+    DELETE_BATCH_ROWS = 1024,
+    ENCODED_KEYS_MAX = 32
 };
 
 /* A file whose encoder has all its input. */
@@ -315,10 +316,16 @@ static int add_keys(struct lake_files *f, const struct vector *columns, uint32_t
     find_keys(schema, columns, keys);
     if (f->file.rows == 0 && schema->key_model != KEY_DUPLICATE && !has_spec(f))
         row_key_encode(keys, schema->key_count, begin, &f->file.from);
-    for (uint32_t row = begin; f->has_keys && row < end && f->key.err == 0; row++) {
-        buf_clear(&f->key);
-        row_key_encode(keys, schema->key_count, row, &f->key);
-        lake_key_file_add(&f->keys, buf_slice(&f->key));
+    /* Reading a key just after it was written would wait for the processor's stores. */
+    for (uint32_t row = begin; f->has_keys && row < end && f->key.err == 0;) {
+        size_t ends[ENCODED_KEYS_MAX], count = 0;
+
+        for (buf_clear(&f->key); row < end && count < ENCODED_KEYS_MAX; row++) {
+            row_key_encode(keys, schema->key_count, row, &f->key);
+            ends[count++] = f->key.len;
+        }
+        for (size_t i = 0, at = 0; f->key.err == 0 && i < count; at = ends[i++])
+            lake_key_file_add(&f->keys, slice_of(f->key.data + at, ends[i] - at));
     }
     return f->key.err;
 }

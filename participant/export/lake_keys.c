@@ -22,14 +22,18 @@ static struct iceberg_prefix prefix_of(struct slice key)
 {
     struct iceberg_prefix prefix = {0};
 
-    if (key.len > 0)
-        memcpy(prefix.bytes, key.data, MIN(key.len, sizeof prefix.bytes));
+    if (key.len >= sizeof prefix.bytes)
+        memcpy(prefix.bytes, key.data, sizeof prefix.bytes);
+    else if (key.len > 0)
+        memcpy(prefix.bytes, key.data, key.len);
     return prefix;
 }
 
 static bool precedes(const struct iceberg_prefix *a, const struct iceberg_prefix *b)
 {
-    return memcmp(a, b, sizeof *a) < 0;
+    const uint64_t a_high = load_u64be(a->bytes), b_high = load_u64be(b->bytes);
+
+    return a_high != b_high ? a_high < b_high : load_u64be(a->bytes + 8) < load_u64be(b->bytes + 8);
 }
 
 /* ---- Key files ---- */

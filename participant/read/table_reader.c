@@ -54,6 +54,8 @@ struct columns {
     size_t default_bytes; /* that added columns and fields can contribute to a row */
     uint32_t key_count;
     uint32_t *keys; /* index in ids of each key column */
+    uint32_t string_count;
+    uint32_t *strings; /* likewise, of each column without a fixed width */
 };
 
 static void columns_close(struct columns *columns)
@@ -61,6 +63,7 @@ static void columns_close(struct columns *columns)
     free(columns->ids);
     free(columns->types);
     free(columns->keys);
+    free(columns->strings);
 }
 
 static uint32_t columns_add(struct columns *columns, const struct schema *schema, uint32_t id)
@@ -79,6 +82,8 @@ static uint32_t columns_add(struct columns *columns, const struct schema *schema
     if (at >= 0 && schema->columns[at].is_reshaped)
         columns->default_bytes += type_tree_empty_bytes(schema->columns[at].tree);
     columns->fixed_bytes += MAX(type_width(columns->types[columns->count]), sizeof(uint32_t));
+    if (type_width(columns->types[columns->count]) == 0)
+        columns->strings[columns->string_count++] = columns->count;
     columns->ids[columns->count] = id;
     return columns->count++;
 }
@@ -92,6 +97,7 @@ static void columns_open(struct columns *columns, const struct table_read *read)
     columns->ids = tg_must_calloc(capacity, sizeof *columns->ids);
     columns->types = tg_must_calloc(capacity, sizeof *columns->types);
     columns->keys = tg_must_calloc(capacity, sizeof *columns->keys);
+    columns->strings = tg_must_calloc(capacity, sizeof *columns->strings);
     for (uint32_t i = 0; i < read->column_count; i++)
         columns_add(columns, schema, read->columns[i]);
     if (read->in_key_order)
@@ -101,7 +107,7 @@ static void columns_open(struct columns *columns, const struct table_read *read)
 }
 
 enum { OPEN_INPUTS_MAX = BUCKETS_MAX /* that keep their cursors between batches */ };
-enum { PICKS_MAX = 256 };
+enum { PICKS_MAX = 1024 };
 enum { SHORT_SPAN_ROWS = 256 /* shorter batches are copied together */ };
 enum { SMALL_READ_ROWS = 8192 /* a shorter read is not worth a second thread */ };
 
@@ -110,7 +116,7 @@ struct input {
     struct tablet_source source;
     struct vector *vectors; /* columns.count, and one for versions */
     uint32_t rows, row;
-    int64_t lead; /* in a merge: orders the current row, unless it is equal */
+    __int128 lead; /* in a merge: orders the current row, unless it is equal */
     bool open;
 };
 
@@ -282,20 +288,29 @@ static int compare_rows(const struct reader *r, const struct input *a, const str
     return order;
 }
 
-/* The first column that compare_rows uses, if it is stored as an integer of up to 64 bits. */
-static int64_t lead_of(const struct reader *r, const struct input *input)
+/* Returns INT64_MIN for NULL, and for a column that is not stored as an integer of 32 or 64 bits. */
+static inline int64_t integer_at(const struct vector *column, uint32_t row)
 {
-    const struct vector *first =
-        &input->vectors[r->read->mode == READ_TABLET_CHANGES ? r->columns.count
-                                                             : r->columns.keys[0]];
-
-    if (vector_is_null(first, input->row))
+    if (vector_is_null(column, row))
         return INT64_MIN;
-    if (first->width == sizeof(int64_t))
-        return (int64_t)load_u64le(vector_fixed(first, input->row));
-    if (first->width == sizeof(int32_t))
-        return (int32_t)load_u32le(vector_fixed(first, input->row));
-    return 0;
+    if (column->width == sizeof(int64_t))
+        return (int64_t)load_u64le(vector_fixed(column, row));
+    return column->width == sizeof(int32_t) ? (int32_t)load_u32le(vector_fixed(column, row))
+                                            : INT64_MIN;
+}
+
+/* The first two columns that compare_rows uses, as far as they are such integers. */
+static inline __int128 lead_of(const struct reader *r, const struct input *input)
+{
+    const struct columns *columns = &r->columns;
+    const bool by_version = r->read->mode == READ_TABLET_CHANGES;
+    const int64_t first =
+        integer_at(&input->vectors[by_version ? columns->count : columns->keys[0]], input->row);
+    const int64_t second = by_version || columns->key_count == 1 || first == INT64_MIN
+                               ? 0
+                               : integer_at(&input->vectors[columns->keys[1]], input->row);
+
+    return first * ((__int128)1 << 64) + second;
 }
 
 /* Ties go to the tablet with the lower id. Feed tokens count rows in this order, which does not depend
@@ -387,9 +402,8 @@ static size_t row_bytes(const struct reader *r, const struct input *input)
 {
     size_t bytes = r->columns.fixed_bytes;
 
-    for (uint32_t c = 0; c < r->columns.count; c++)
-        if (input->vectors[c].width == 0)
-            bytes += vector_bytes(&input->vectors[c], input->row).len;
+    for (uint32_t i = 0; i < r->columns.string_count; i++)
+        bytes += vector_bytes(&input->vectors[r->columns.strings[i]], input->row).len;
     return bytes;
 }
 
@@ -407,7 +421,7 @@ static int copy_picks(struct reader *r, const struct vector_row *picks, uint32_t
 static bool batch_is_next(const struct reader *r)
 {
     struct input *input = r->heap[0];
-    const int64_t lead = input->lead;
+    const __int128 lead = input->lead;
     bool is_next = input->row == 0;
 
     if (!is_next)
