@@ -5,6 +5,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "common/base/endian.h"
+
 static bool is_continuation(uint8_t byte)
 {
     return (byte & 0xC0) == 0x80;
@@ -39,17 +41,18 @@ size_t utf8_char_len(const void *text, size_t len)
     return 4;
 }
 
-/* Returns the length of the ASCII prefix, rounded down to a multiple of eight. */
+/* Returns the length of the ASCII prefix. */
 static size_t ascii_run(const uint8_t *text, size_t len)
 {
     size_t at = 0;
     while (len - at >= sizeof(uint64_t)) {
-        uint64_t word;
-        memcpy(&word, text + at, sizeof word);
-        if ((word & 0x8080808080808080U) != 0)
-            break;
-        at += sizeof word;
+        const uint64_t high_bits = load_u64le(text + at) & 0x8080808080808080U;
+        if (high_bits != 0)
+            return at + (size_t)__builtin_ctzll(high_bits) / 8;
+        at += sizeof high_bits;
     }
+    while (at < len && text[at] < 0x80)
+        at++;
     return at;
 }
 
@@ -59,8 +62,6 @@ bool utf8_valid(const void *text, size_t len)
     size_t at = 0;
     while (at < len) {
         at += ascii_run(s + at, len - at);
-        while (at < len && s[at] < 0x80)
-            at++;
         if (at == len)
             break;
         size_t n = utf8_char_len(s + at, len - at);
@@ -79,10 +80,8 @@ bool utf8_valid_parts(const void *text, size_t start, const uint32_t *ends, size
 
     if (len == start)
         return true;
-    size_t ascii = start + ascii_run(s + start, len - start);
+    const size_t ascii = start + ascii_run(s + start, len - start);
 
-    while (ascii < len && s[ascii] < 0x80)
-        ascii++;
     if (ascii == len)
         return true;
     for (size_t i = 0; i < count; i++)

@@ -546,14 +546,24 @@ static void print_line(const void *reader, uint32_t row, struct buf *out)
 static void print_field(struct vector_rows *r, uint32_t field, uint32_t rows)
 {
     const struct column *c = &r->columns[field];
+    const bool is_text = holds_text(c) && !c->given.has_nulls; /* so one copy prints all */
+    size_t end = r->text.len;
 
-    for (uint32_t row = 0, at = field; row < rows; row++, at += r->column_count) {
-        const size_t begin = r->text.len;
+    if (is_text) {
+        const struct slice all = bytes_of_rows(&c->given, r->row, rows);
 
-        print_value(c, r->row + row, &r->text);
+        buf_append(&r->text, all.data, all.len);
+    }
+    for (uint32_t row = 0, at = field; row < rows && r->text.err == 0;
+         row++, at += r->column_count) {
+        const size_t begin = end;
+
+        if (!is_text)
+            print_value(c, r->row + row, &r->text);
+        end = is_text ? begin + vector_bytes(&c->given, r->row + row).len : r->text.len;
         r->begins[at] = (uint32_t)begin;
-        r->ends[at] = (uint32_t)r->text.len;
-        if (r->text.len == begin + 2 && memcmp(r->text.data + begin, "\\N", 2) == 0 &&
+        r->ends[at] = (uint32_t)end;
+        if (end == begin + 2 && memcmp(r->text.data + begin, "\\N", 2) == 0 &&
             !vector_is_null(&c->given, r->row + row))
             buf_append(&r->literals, &(struct field_literal){row, field},
                        sizeof(struct field_literal));

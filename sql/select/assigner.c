@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/endian.h"
 #include "common/base/utf8.h"
 #include "common/catalog/column_time.h"
 #include "common/catalog/declared_type.h"
@@ -471,10 +472,15 @@ static bool has_same_text(struct slice a, struct slice b)
 }
 
 /* By bytes, because 0 and -0 compare as equal. */
-static bool is_same(const struct vector *a, uint32_t a_row, const struct vector *b, uint32_t b_row)
+static inline bool is_same(const struct vector *a, uint32_t a_row, const struct vector *b,
+                           uint32_t b_row)
 {
     if (vector_is_null(a, a_row) || vector_is_null(b, b_row))
         return vector_is_null(a, a_row) && vector_is_null(b, b_row);
+    if (a->width == sizeof(uint32_t))
+        return load_u32le(vector_fixed(a, a_row)) == load_u32le(vector_fixed(b, b_row));
+    if (a->width == sizeof(uint64_t))
+        return load_u64le(vector_fixed(a, a_row)) == load_u64le(vector_fixed(b, b_row));
     if (a->width > 0)
         return memcmp(vector_fixed(a, a_row), vector_fixed(b, b_row), a->width) == 0;
     const struct slice x = vector_bytes(a, a_row), y = vector_bytes(b, b_row);

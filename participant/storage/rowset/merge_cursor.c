@@ -90,22 +90,29 @@ struct picks {
     uint32_t rows[PICKS_MAX];
 };
 
-static int copy_picks(const struct picks *picks, uint32_t column, struct vector *out)
+static void locate_picks(const struct picks *picks, uint32_t column, struct vector_row *rows)
 {
-    struct vector_row rows[PICKS_MAX];
-
     for (uint32_t i = 0; i < picks->count; i++)
-        rows[i] = (struct vector_row){&picks->runs[i]->vectors[column],
+        rows[i] = (struct vector_row){picks->runs[i]->vectors,
                                       run_cursor_at(picks->runs[i], column, picks->rows[i])};
-    return vector_pick(out, rows, 0, picks->count);
 }
 
+/* Columns that are decoded together have their rows at the same indexes, unless a block lacks one. */
 static int flush_picks(const struct merge_cursor *c, struct picks *picks, struct vector *out)
 {
+    struct vector_row rows[PICKS_MAX];
+    bool lacks_columns = false;
     int err = 0;
 
-    for (uint32_t i = 0; i < c->options.column_count && picks->count > 0 && err == 0; i++)
-        err = copy_picks(picks, c->wanted[i], &out[i]);
+    for (uint32_t i = 0; i < picks->count; i++)
+        lacks_columns |= picks->runs[i]->lacks_columns;
+    for (uint32_t i = 0; i < c->options.column_count && picks->count > 0 && err == 0; i++) {
+        if (i == 0 || lacks_columns ||
+            run_cursor_loads_first(&c->plan, c->wanted[i]) !=
+                run_cursor_loads_first(&c->plan, c->wanted[i - 1]))
+            locate_picks(picks, c->wanted[i], rows);
+        err = vector_pick(&out[i], rows, c->wanted[i], picks->count);
+    }
     picks->count = 0;
     return err;
 }

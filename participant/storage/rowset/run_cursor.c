@@ -360,6 +360,7 @@ static int decode_column(struct run_cursor *run, uint32_t index, struct row_set 
     if (wanted->only_if_deletes && !run->has_deletes)
         return 0;
     const uint32_t copies = run_cursor_loads_first(run->plan, index) ? rows.count : 1;
+    run->lacks_columns |= column < 0;
     if (wanted->id == COLUMN_ID_RULES && column < 0 && run->rules.len > 0)
         return fill_constant(vector, &run->reader->meta->rules, copies);
     if (column < 0)
