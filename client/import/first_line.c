@@ -140,7 +140,8 @@ static bool is_unit(struct slice text, size_t digits, size_t letters)
 
     while (first == '1' && zeros + 1 < text.len && text.data[zeros + 1] == '0')
         zeros++;
-    return is_listed(SIGNS, text) || (first == '[' && last == ']' && digits <= 1) ||
+    return (digits == 0 && text.len <= 3 && is_listed(SIGNS, text)) ||
+           (first == '[' && last == ']' && digits <= 1) ||
            (first == '(' && last == ')' && (digits == 0 || letters > 0)) ||
            (zeros > 1 && zeros + 1 == digits && digits + 1 < text.len && text.data[digits] == ' ');
 }
@@ -157,7 +158,7 @@ void line_sample_add(struct line_sample *sample, struct slice text)
     }
     cell.is_dash = slice_equal_str(text, "-");
     cell.is_unit = is_unit(text, digits, letters);
-    if (digits + letters > 0 && !is_listed(MISSING, text)) {
+    if (digits > 0 || (letters > 0 && !is_listed(MISSING, text))) {
         cell.stem = hash_stem(text, digits);
         type_guess_add(&guess, VALUE_FIELD, text, NULL);
         if (letters == 0 || type_guess_is_typed(&guess))
