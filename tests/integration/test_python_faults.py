@@ -394,3 +394,22 @@ def test_rival_producers_through_kills(cluster, kills):
     assert keys(client, "d.stream") == list(range(client.producer("d.stream", "numbers").position))
     assert keys(client, "d.plain") == loaded
     print(f"{sum(r.commits for r in rivals)} commits, {sum(r.fences for r in rivals)} fences")
+
+
+@pytest.mark.slow
+def test_idle_follower_lets_a_drain_end():
+    with tide.Cluster(1, 1, tide.WAIT_VISIBLE, ["drain_s=15"]) as c:
+        c.sql("CREATE DATABASE d")
+        table, node = new_table(c), c.participants[0]
+        with (
+            tidegate.connect(c.address(), retry_for=0) as client,
+            concurrent.futures.ThreadPoolExecutor(1) as pool,
+        ):
+            client.load(table, frame(1))
+            feed = client.changes(table, follow=True)
+            next(feed)
+            waiting = pool.submit(next, feed)
+            concurrent.futures.wait([waiting], timeout=1)
+            node.stop()
+            assert isinstance(waiting.exception(), tidegate.UnavailableError)
+        assert "drain: done" in node.log()

@@ -21,7 +21,7 @@ from ._read import open_response
 from ._schema import TableName
 
 PAGE_ROWS = 100_000
-WAIT_S_MAX = 30
+WAIT_S_MAX = 2  # of one request, which a node that stops must wait for
 TOKEN, MORE = "X-Tidegate-Token", "X-Tidegate-More"
 
 
