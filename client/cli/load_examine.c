@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "client/import/detect.h"
-#include "common/base/ascii.h"
 
 /* Writers of partitioned datasets move a column's values from the files to directories NAME=VALUE. */
 static int check_path_fields(struct file_load *job, const char *path, const struct detection *found)
@@ -28,13 +27,6 @@ static int check_path_fields(struct file_load *job, const char *path, const stru
             column >= 0 ? "Broker Load's COLUMNS FROM PATH" : "--ignore-unknown");
     }
     return 0;
-}
-
-static bool is_named_parquet(const char *path)
-{
-    const char *extension = strrchr(path, '.');
-
-    return extension != NULL && ascii_equal_nocase(slice_str(extension), ".parquet");
 }
 
 static void print_notices(const char *path, struct slice lines)
@@ -73,7 +65,8 @@ int load_examine_file(struct file_load *job, size_t index)
     input_pass_open(&pass, &upload->file);
     int err = pass.source.read(&pass.source, start, sizeof start, UINT64_MAX, &len, msg);
     input_pass_close(&pass);
-    if (err == 0 && len == 0 && is_named_parquet(path)) /* it would pass for CSV without rows */
+    if (err == 0 && len == 0 &&
+        input_file_is_named_parquet(path)) /* it would pass for CSV without rows */
         err = tg_fail(msg, TG_INVALID, "it has 0 bytes, so it is not a complete Parquet file");
     job->survey.path = input_file_name(&upload->file)[0] != '\0' ? upload->file.path : NULL;
     input_pass_open(&pass, &upload->file);

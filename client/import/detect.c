@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/import/input_file.h"
 #include "client/import/survey_arrow.h"
 #include "client/import/survey_csv.h"
 #include "client/import/survey_json.h"
@@ -83,11 +84,18 @@ static void read_declarations(struct survey *s)
         s->json_root = (s->is_root_remembered ? table : given)->json_root;
 }
 
+/* A line of text may begin with the magic number too, so the first page's header or the name must agree. */
+static bool has_parquet_start(const struct survey *s)
+{
+    return starts_with(s, "PAR1\x15") || (starts_with(s, "PAR1") && s->options->path != NULL &&
+                                          input_file_is_named_parquet(s->options->path));
+}
+
 static int survey_format(struct survey *s, const char *encoding, struct detection *result)
 {
     const struct survey_options *options = s->options;
     const char *error = body_signature_error(buf_slice(&s->text), false);
-    const bool is_parquet = starts_with(s, "PAR1\x15") ||
+    const bool is_parquet = has_parquet_start(s) ||
                             (options->format != NULL && strcmp(options->format, "parquet") == 0);
     int err;
 

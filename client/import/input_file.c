@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 
 const char *input_file_spool_dir(void)
@@ -81,6 +82,13 @@ void input_file_close(struct input_file *file)
 const char *input_file_name(const struct input_file *file)
 {
     return file->spool >= 0 ? "" : basename(file->path);
+}
+
+bool input_file_is_named_parquet(const char *path)
+{
+    const char *extension = strrchr(path, '.');
+
+    return extension != NULL && ascii_equal_nocase(slice_str(extension), ".parquet");
 }
 
 /* Appends each name of a path after a slash. Drops ".", and lets ".." remove the name before it. */

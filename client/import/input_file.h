@@ -19,6 +19,7 @@ int input_file_open(struct input_file *file, const char *path, struct tg_errmsg 
 void input_file_close(struct input_file *file);
 /* The path without its directory. "" for standard input or a pipe, whose name identifies nothing. */
 const char *input_file_name(const struct input_file *file);
+bool input_file_is_named_parquet(const char *path);
 /* A hash of the absolute path of the file's directory. Lists of files store it. */
 uint32_t input_file_directory(const char *path);
 /* TMPDIR, or /var/tmp. */

@@ -163,6 +163,7 @@ def test_paths(tool):
     load("t", "day=7/d", "3,3\n", "--strict", "--columns", "id, v, day = 7")
     assert tool.rows("t") == [[1, 1, None], [2, 2, 7], [3, 3, 7]]
     assert "not a complete Parquet file" in load("t", "cut.parquet", "", status=1)
+    assert "could not read the Parquet file" in load("t", "bad.parquet", "PAR1\x16\x04", status=1)
 
 
 def test_unknown_arrow_columns(tool):
