@@ -412,4 +412,4 @@ def test_idle_follower_lets_a_drain_end():
             concurrent.futures.wait([waiting], timeout=1)
             node.stop()
             assert isinstance(waiting.exception(), tidegate.UnavailableError)
-        assert "drain: done" in node.log()
+        assert "drain done" in node.log()
