@@ -139,11 +139,13 @@ static void sort_bounded_rows(struct run *r, const struct sql_source_table *tabl
     struct sorter *sorter = &r->plan.sorter;
 
     sorter->limit++;
-    for (bool is_done = false; !is_done && r->ctx->err == 0; scan->any_order = false) {
-        sorter_clear(sorter);
-        table->scan(table->data, scan);
-        is_done = !scan->any_order || !sorter_has_ties(r->ctx, sorter);
-    }
+    sorter_clear(sorter);
+    table->scan(table->data, scan);
+    if (r->ctx->err != 0 || !scan->any_order || !sorter_has_ties(r->ctx, sorter))
+        return;
+    scan->any_order = false;
+    sorter_clear(sorter);
+    table->scan(table->data, scan);
 }
 
 static void read_table(struct run *r, const struct sql_source_table *table)
@@ -186,7 +188,8 @@ static void read_table(struct run *r, const struct sql_source_table *table)
         select.where = bound.where;
         scan.rows = add_rows;
         scan.any_order = !bound.has_ties;
-        sort_bounded_rows(r, table, &scan);
+        if (r->ctx->err == 0)
+            sort_bounded_rows(r, table, &scan);
     }
     sql_tree_close(&tree);
 }

@@ -129,7 +129,7 @@ struct sort_bound sort_bound_find(struct sql_context *ctx, struct sql_builder *b
                        .column = column,
                        .sorter = {.key_count = 1,
                                   .keys = sql_alloc(ctx, 1, sizeof(struct sort_key)),
-                                  .limit = sorter->limit}};
+                                  .limit = sorter->limit + 1}}; /* to see a tie with the next */
     struct sql_scan first = *scan;
     struct sql_node *bound = NULL;
 
