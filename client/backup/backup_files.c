@@ -33,8 +33,7 @@ static bool keeps_no_lists(const struct backup_session *s, int err, const struct
 }
 
 struct fetched_list {
-    struct buf entries; /* each followed by a comma */
-    uint64_t first_version;
+    struct buf entries;     /* each followed by a comma */
     bool may_repeat_folder; /* as in struct destination */
 };
 
@@ -61,7 +60,6 @@ static int fetch_list(struct backup_session *s, const struct json_value *table,
 
             if (loaded_file_count(entry) != 1)
                 return tg_fail(s->msg, TG_CORRUPT, "the server sent an invalid entry");
-            list->first_version = client_json_uint(row, "version");
             buf_append_str(entries, entry);
             buf_append_u8(entries, ',');
         }
@@ -76,16 +74,18 @@ static int check_complete(struct backup_session *s, const struct json_value *tab
                           struct fetched_list *list)
 {
     struct destination d = destination_of(s, table);
-    bool has_earlier = false;
+    struct known_files known = {0};
+    bool lacks_files = false;
     int err = destination_history(&d);
 
-    if (err == 0 && list->first_version > 1)
-        err = derived_label_find_unlisted(&d, &(struct known_files){0}, list->first_version - 1,
-                                          &has_earlier);
+    if (err == 0 && (err = file_requests_update(&d, &known)) == 0)
+        err = derived_label_find_unlisted(
+            &d, &known, known_files_gaps(&known, client_json_uint(table, "version")), &lacks_files);
+    known_files_close(&known);
     if (err != 0)
         return tg_fail_with(s->msg, err, &d.msg);
     list->may_repeat_folder = d.may_repeat_folder;
-    if (has_earlier || d.has_unlisted_rows)
+    if (lacks_files || d.has_unlisted_rows)
         return tg_fail(s->msg, TG_INCOMPLETE,
                        "the table has rows of files that it may not list, so after a restore, name "
                        "its files with tidegate load --assume-loaded");

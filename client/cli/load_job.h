@@ -62,13 +62,13 @@ struct load_known {
     bool is_kept;            /* false below feature level 6, and for a table that does not exist */
     bool is_full;            /* it has no room for the files of a load with a label of the user's */
     bool is_fresh;           /* the next load need not read it again */
-    uint64_t last_unlisted;  /* the newest version that had no entry at the start, or 0 */
-    bool checks_labels;      /* it may lack files that their derived labels know */
-    bool has_sought_labels;  /* in the timeline, which has decided that */
-    struct buf notes;        /* entries of skipped files, which are yet to be committed */
-    uint64_t stamp;          /* of a folder's file, or 0 */
-    bool repeats;            /* the load's derived label may have been used */
-    bool is_refused;         /* by a verdict */
+    struct version_span gaps; /* the versions that had no entry at the start */
+    bool checks_labels;       /* it may lack files that their derived labels know */
+    bool has_sought_labels;   /* in the timeline, which has decided that */
+    struct buf notes;         /* entries of skipped files, which are yet to be committed */
+    uint64_t stamp;           /* of a folder's file, or 0 */
+    bool repeats;             /* the load's derived label may have been used */
+    bool is_refused;          /* by a verdict */
 };
 
 struct file_load {

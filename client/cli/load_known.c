@@ -102,7 +102,7 @@ int load_known_update(struct file_load *job)
         known_files_close(&known->list);
         buf_clear(&known->notes);
         known->is_kept = known->has_sought_labels = false;
-        known->last_unlisted = 0;
+        known->gaps = (struct version_span){0};
         if (d->table_id == 0 || (err = destination_history(d)) != 0)
             return err;
     }
@@ -110,8 +110,8 @@ int load_known_update(struct file_load *job)
                                       : file_requests_update(d, &known->list);
     known->is_kept = err == 0;
     if (!is_same_table) {
-        known->last_unlisted = known_files_last_gap(&known->list, d->committed);
-        known->checks_labels |= known->last_unlisted != 0;
+        known->gaps = known_files_gaps(&known->list, d->committed);
+        known->checks_labels |= known->gaps.last != 0;
     }
     return err == TG_UNSUPPORTED ? 0 : err;
 }
@@ -123,13 +123,12 @@ void load_known_seek_labels(struct file_load *job)
     struct destination asked = job->destination;
     bool is_found = false;
 
-    if (known->has_sought_labels || known->last_unlisted == 0 ||
-        known->last_unlisted > SOUGHT_VERSIONS_MAX)
+    if (known->has_sought_labels || known->gaps.last == 0 ||
+        known->gaps.last - known->gaps.first > SOUGHT_VERSIONS_MAX)
         return;
     known->has_sought_labels = true;
     known->checks_labels =
-        derived_label_find_unlisted(&asked, &known->list, known->last_unlisted, &is_found) != 0 ||
-        is_found;
+        derived_label_find_unlisted(&asked, &known->list, known->gaps, &is_found) != 0 || is_found;
 }
 
 bool load_known_has_stamp(const struct file_load *job, const char *name, uint64_t stamp)

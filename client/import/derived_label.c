@@ -107,22 +107,34 @@ int derived_label_find(struct destination *destination, const struct input_file 
                                                                                       : err;
 }
 
-struct unlisted_search {
-    const struct known_files *list;
-    uint64_t last;
-    uint64_t completed_us; /* of that version; 0 until it is visible */
-    bool has_last;
+struct completion_search {
+    uint64_t completed_us; /* 0 until the version is visible */
     bool is_found;
 };
 
 static bool note_completion(void *data, const struct json_value *instant)
 {
-    struct unlisted_search *search = data;
+    struct completion_search *search = data;
 
     search->completed_us = client_json_uint(instant, "completed_us");
-    search->has_last = true;
+    search->is_found = true;
     return true;
 }
+
+static int find_completion(struct destination *d, uint64_t version,
+                           struct completion_search *search)
+{
+    char filter[32];
+
+    snprintf(filter, sizeof filter, "version=%" PRIu64, version);
+    return destination_visit_instants(d, filter, note_completion, search);
+}
+
+struct unlisted_search {
+    const struct known_files *list;
+    uint64_t last;
+    bool is_found;
+};
 
 /* A label that begins with PIPE_NAME counts too, because files may have come with the pipe. */
 static bool note_unlisted_load(void *data, const struct json_value *instant)
@@ -138,21 +150,25 @@ static bool note_unlisted_load(void *data, const struct json_value *instant)
 }
 
 int derived_label_find_unlisted(struct destination *destination, const struct known_files *list,
-                                uint64_t last, bool *is_found)
+                                struct version_span gaps, bool *is_found)
 {
-    struct unlisted_search search = {.list = list, .last = last};
-    char filter[96];
+    struct unlisted_search search = {.list = list, .last = gaps.last};
+    struct completion_search first = {0}, last = {0};
+    char filter[128];
+    int err = gaps.last != 0 ? find_completion(destination, gaps.last, &last) : 0;
 
     *is_found = false;
-    snprintf(filter, sizeof filter, "version=%" PRIu64, last);
-    int err = destination_visit_instants(destination, filter, note_completion, &search);
     /* If that version has left the timeline, so have the earlier ones. */
-    if (err != 0 || !search.has_last)
+    if (err != 0 || !last.is_found)
+        return err;
+    if (gaps.first > 1 && (err = find_completion(destination, gaps.first, &first)) != 0)
         return err;
     const size_t len = (size_t)snprintf(filter, sizeof filter, "label=%%25-%.*s", DIGITS,
                                         "________________________");
-    if (search.completed_us != 0)
-        snprintf(filter + len, sizeof filter - len, "&to=%" PRIu64, search.completed_us);
+    /* An instant that is not complete yet counts by its earlier time of request. */
+    if (last.completed_us != 0)
+        snprintf(filter + len, sizeof filter - len, "&from=%" PRIu64 "&to=%" PRIu64,
+                 first.completed_us, last.completed_us);
     err = destination_visit_instants(destination, filter, note_unlisted_load, &search);
     *is_found = search.is_found;
     return err;

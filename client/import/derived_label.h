@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Labels that are derived from files. They make a running load known to the next attempt, and they are
- * the only record of the files that a table got below feature level 6. */
+ * the only record of the files that a table got below feature level 6, or from an older client. */
 #ifndef TG_CLIENT_IMPORT_DERIVED_LABEL_H
 #define TG_CLIENT_IMPORT_DERIVED_LABEL_H
 
@@ -26,9 +26,9 @@ void derived_label_print(const struct derived_label *label, uint32_t options,
  * contents. Other errors are those of client_call. */
 int derived_label_find(struct destination *destination, const struct input_file *file,
                        uint32_t options, enum file_state *state);
-/* Sets *is_found to whether the timeline has a load under a derived label, up to version `last`, that
- * `list` lacks. */
+/* Sets *is_found to whether the timeline has a load under a derived label that `list` lacks. `gaps` is
+ * from known_files_gaps. */
 int derived_label_find_unlisted(struct destination *destination, const struct known_files *list,
-                                uint64_t last, bool *is_found);
+                                struct version_span gaps, bool *is_found);
 
 #endif

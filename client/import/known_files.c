@@ -44,11 +44,15 @@ bool known_files_has_version(const struct known_files *list, uint64_t version)
                                           sizeof *list->entries, by_version) != NULL;
 }
 
-uint64_t known_files_last_gap(const struct known_files *list, uint64_t last)
+struct version_span known_files_gaps(const struct known_files *list, uint64_t last)
 {
+    uint64_t first = 1;
+
     for (uint32_t i = list->committed; i-- > 0 && list->entries[i].version >= last;)
         last -= list->entries[i].version == last;
-    return last;
+    for (uint32_t i = 0; i < list->committed && list->entries[i].version <= first; i++)
+        first += list->entries[i].version == first;
+    return (struct version_span){last != 0 ? first : 0, last};
 }
 
 bool known_files_has_later_name(const struct known_files *list, const char *name, unsigned readings)

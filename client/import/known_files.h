@@ -44,8 +44,12 @@ void known_files_close(struct known_files *list);
 
 /* Whether a committed entry has that version. */
 bool known_files_has_version(const struct known_files *list, uint64_t version);
-/* Returns the newest version up to `last` that no entry has, or 0. */
-uint64_t known_files_last_gap(const struct known_files *list, uint64_t last);
+/* The oldest and the newest of some versions; both are 0 if there are none. */
+struct version_span {
+    uint64_t first, last;
+};
+/* Of the versions up to `last` that no entry has. */
+struct version_span known_files_gaps(const struct known_files *list, uint64_t last);
 /* Whether any entry follows the name in one of the readings, a bit for each. */
 bool known_files_has_later_name(const struct known_files *list, const char *name,
                                 unsigned readings);

@@ -79,8 +79,9 @@ static void encode_fixed(const struct vector *column, uint32_t row, struct buf *
     *key++ = MARK_VALUE;
     if (width >= sizeof word)
         store_u64be(key, word);
-    for (size_t i = 0; width < sizeof word && i < width; i++)
-        key[i] = (uint8_t)(word >> (56 - 8 * i));
+    else
+        for (size_t i = 0; i < width; i++)
+            key[i] = (uint8_t)(word >> (56 - 8 * i));
     if (width == 16)
         store_u64be(key + 8, load_u64le(column->fixed + (size_t)row * 16));
 }

@@ -666,6 +666,13 @@ def test_backup_has_a_list_only_if_it_is_complete(c, tmp_path):
     assert "0 loaded, 3 known" in run("load", "b3.t", inbox.path)
     assert len(c.scan("t", db="b3")) == 3
 
+    piped = "sh", "-c", 'printf "id,v\\n7,7\\n" | "$@"', "sh"
+    tide.run("tidegate", "load", "b3.t", "-", env=inbox.env, prefix=piped)
+    run("load", "b3.t", inbox.put("d3.csv", csv((3, 3))))
+    assert restore("b3", "b4")
+    c.load_ok("t", "4\t4\n", {"label": "d4_csv-" + "0a" * 12}, db="b3")  # as an older command
+    assert not restore("b3", "b5")
+
 
 @contextlib.contextmanager
 def proxy_of(inbox):

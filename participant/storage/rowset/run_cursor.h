@@ -76,7 +76,7 @@ struct run_cursor {
     bool sum_overflowed;    /* a decoded value of an is_sum column is wrong; the caller clears it */
     bool retyped;           /* some column was decoded from another type than the plan's */
     struct slice rules;     /* of the rowset */
-    bool lacks_columns;     /* a block has, so that a vector may have one value for all rows */
+    bool lacks_columns;     /* some block so far lacked one; see run_cursor_at */
     bool filled;            /* the remaining columns are decoded too */
     uint32_t filled_from;   /* first decoded row of those columns; see run_cursor_at */
     uint32_t fixed_bytes;   /* of a row, without the bytes of its strings */
