@@ -258,7 +258,7 @@ def test_flags_that_repeat_the_table_drop_no_rows(table):
     assert table.records() == RECORDS
 
 
-@pytest.mark.parametrize("row", [";Bob;5", "Total Energies;2;5", "Acme Ltd;;"])
+@pytest.mark.parametrize("row", [";Bob;5", "Total Energies;2;5", "Acme Ltd;;", "TOTAL;4.2.2026;71"])
 def test_remembered_lines_are_never_rows(table, row):
     header, first = "firm;who;n\n", "Acme;Ann;1\n"
     table.load(header + first + "Total;;1\n", "--create", "--skip-last-lines=1")
@@ -268,6 +268,14 @@ def test_remembered_lines_are_never_rows(table, row):
     table.c.sql(f"ALTER TABLE d.{table.name} SET ('skip_lines' = '1', 'skip_last_lines' = '0')")
     assert "skip_lines" in table.c.load(table.name, f"{row}\n{header}{first}", headers)["Message"]
     assert len(table.records()) == 1
+
+
+@pytest.mark.parametrize("totals", [";Summe;3,50", '"";"Gesamt";"3,50"', "Summe;31.01.2026;3,50"])
+def test_totals_are_left_out_on_the_second_day_too(table, totals):
+    content = f"Datum;Name;Betrag\n31.01.2026;a;2,50\n30.01.2026;b;1,00\n{totals}\n"
+    table.load(content, "--create", "--skip-last-lines=1")
+    table.load(content.replace(";a;", ";c;"))
+    assert sorted(record["Name"] for record in table.records()) == ["a", "b", "b", "c"]
 
 
 SALES = "region,item,amount\nNorth,tea,5\nNorth,jam,4\n{}\nSouth,tea,1\nSouth,jam,2\n"
