@@ -165,14 +165,14 @@ static const char *write_statement(struct export_call *call, struct cli_args *ar
         buf_append_str(out, "SHOW EXPORT");
         return NULL;
     }
-    const bool is_database = creates && args->count == 3 && call->connect.db[0] == '\0' &&
+    const bool is_database = args->count == (creates ? 3 : 2) && call->connect.db[0] == '\0' &&
                              strchr(args->items[1], '.') == NULL;
     if (is_database) {
         call->connect.db = args->items[1];
         object = "lake";
     } else if (!cli_take_table(args, 1, &call->connect, &object) ||
                args->count != (creates ? 2 : 1)) {
-        return creates ? "expected DB or DB.TABLE, and a location" : "expected DB.NAME";
+        return creates ? "expected DB or DB.TABLE, and a location" : "expected DB or DB.NAME";
     }
     if (strcmp(verb, "wait") == 0) {
         call->awaited = object;

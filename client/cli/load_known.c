@@ -202,7 +202,7 @@ static int check_rows_are_listed(struct file_load *job)
         "nothing was loaded: table %s was restored from a backup or has the name of an earlier "
         "table, and may have rows of files that it does not list; name all files whose rows it "
         "has with --assume-loaded, once, and their copies and reverted ones. If there are none, "
-        "first load one with --force, and name that",
+        "first load one by its name with --force, and then name that",
         job->destination.table);
 }
 

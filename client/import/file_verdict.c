@@ -258,10 +258,10 @@ void file_verdict_explain(const struct file_verdict *verdict, const char *name,
         [VERDICT_REFUSE_RETURNED] = {"its contents were loaded before, and then",
                                      "; if the table needs these contents again, add --force; if "
                                      "this is only a copy, leave it out"},
-        [VERDICT_REFUSE_OLDER] =
-            {"by its name it is older than",
-             ", so it came late or an earlier run rejected it; if it was rejected, correct or "
-             "remove it; --force lets its rows replace later ones"},
+        [VERDICT_REFUSE_OLDER] = {"by its name it is older than",
+                                  ", so it came late or an earlier run rejected it; remove it, or "
+                                  "force it and then the later "
+                                  "files; --force lets its rows replace later ones"},
         [VERDICT_REFUSE_CHANGED_OLDER] =
             {"it has changed since it was loaded, and by its name it is older than",
              "; to correct that delivery, name it with --changed replace --force, which lets its "

@@ -134,7 +134,7 @@ def test_a_failing_table_fails_only_its_readers(shared):
 
 def test_export_wait(shared):
     export = start_database(shared, "waits")
-    command = "tidegate", "export", "wait", "waits.lake", "--url", shared.address()
+    command = "tidegate", "export", "wait", "waits", "--url", shared.address()
     export.transfer(5)
     assert tide.run(*command) == "ok\n"
     assert export.read_set()["values"] == {"a": -5, "b": 6}

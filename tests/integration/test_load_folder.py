@@ -635,7 +635,7 @@ def test_remedy_for_a_table_that_is_created_again_and_has_rows_of_no_file(c):
     c.sql(f"DROP TABLE {table}")
     c.sql(f"CREATE TABLE {table} (id INT, v INT) {DUPLICATE}")
     c.sql(f"INSERT INTO {table} VALUES (2, 2)")
-    assert "first load one with --force" in inbox.load(status=1)
+    assert "first load one by its name with --force" in inbox.load(status=1)
     inbox.run("load", first, "--force")
     inbox.run("load", first, "--assume-loaded")
     assert "1 loaded, 1 known" in inbox.load() and inbox.rows() == [(i, i) for i in range(3)]

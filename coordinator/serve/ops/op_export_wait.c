@@ -368,7 +368,9 @@ int op_wait_export(struct op_call *call, struct tg_errmsg *msg)
     if (job == NULL || !job_allows(state, job, call->user, PRIV_ALL)) {
         err = op_authorize(call, NEED_ANY, call->db, call->table, msg);
         return err != 0 ? err
-                        : tg_fail(msg, TG_NOT_FOUND, "there is no export named %s; see SHOW EXPORT",
+                        : tg_fail(msg, TG_NOT_FOUND,
+                                  "there is no export named %s; name the export and not its table, "
+                                  "as SHOW EXPORT lists it",
                                   call->table);
     }
     const struct export_request request = {

@@ -198,8 +198,8 @@ static int check_found(const struct search *search, struct tg_errmsg *msg)
         return tg_fail(
             msg, TG_REFUSED,
             "could not revert file \"%.255s\": table %s had its rows before it listed the "
-            "file, as after a restore or --assume-loaded; find their version in the timeline, or "
-            "DELETE them",
+            "file, as after a restore or --assume-loaded; DELETE them, or revert their version "
+            "if it has no other rows",
             search->name, table);
     if (search->files > 1)
         return tg_fail(msg, TG_REFUSED,
