@@ -506,6 +506,28 @@ static uint64_t hash_label_flags(const struct load_flags *f)
     return hash;
 }
 
+/* For loaded_file.selection. Spaces do not count. The hash is stored, so it must not change. */
+static uint32_t hash_selection(const struct load_flags *f)
+{
+    static const char *const names[] = {"columns", "where", "partitions"};
+    const char *const flags[] = {f->columns, f->where, f->partitions};
+    struct buf text = BUF_INIT;
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        const int header = find_header(&f->headers, names[i]);
+        const char *value = header >= 0 ? strchr(f->headers.items[header], ':') + 1 : flags[i];
+
+        if (value != NULL)
+            buf_printf(&text, "\n%s:", names[i]);
+        for (; value != NULL && *value != '\0'; value++)
+            buf_append(&text, value, *value != ' ');
+    }
+    TG_CHECK_MEMORY(text.err == 0);
+    const uint32_t hash = text.len > 0 ? (uint32_t)checksum64(text.data, text.len) | 1 : 0;
+    buf_close(&text);
+    return hash;
+}
+
 /* The length of the scheme if the argument is a URL and no local file, or else 0. */
 static size_t url_scheme_length(const char *path)
 {
@@ -571,6 +593,7 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
         f->files.identity = random_u64(random_system());
     else
         f->files.identity = hash_label_flags(f);
+    f->files.selection = hash_selection(f);
     cli_header(&lines, "overwrite", f->overwrite ? "true" : NULL);
     cli_header(&lines, "max_filter_ratio", f->filter_ratio);
     cli_condition_headers(&lines, &f->condition);

@@ -27,6 +27,7 @@ struct load_files_options {
     const char *table;
     const char *label;   /* valid; NULL to derive one from the table, the files and `identity` */
     uint64_t identity;   /* a hash of the options that make another load out of the same files */
+    uint32_t selection;  /* as in struct loaded_file */
     const char *headers; /* added to each load */
     const char *zone;    /* NULL for that of the table, or else the cluster's */
     const char *key;     /* this and the next are as in struct table_layout */

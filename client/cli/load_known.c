@@ -48,6 +48,7 @@ static struct loaded_file entry_of(const struct file_load *job, const struct inp
                                 .size = file->size,
                                 .directory = input_file_directory(file->path),
                                 .stamp = job->known.stamp,
+                                .selection = job->options->selection,
                                 .is_forced = job->options->force && !job->options->in_folder,
                                 .state = (uint8_t)state,
                                 .on_change = (uint8_t)job->options->on_change};

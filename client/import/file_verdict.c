@@ -217,11 +217,34 @@ static struct file_verdict judge(const struct known_files *list, const struct lo
     return judge_contents(list, file, rules);
 }
 
+/* For a named file that `skip` would skip. A job may load one file in parts, each with another condition. The
+ * old files of a folder stay known whatever its flags become. */
+static struct file_verdict judge_selection(const struct known_files *list,
+                                           const struct loaded_file *file,
+                                           const struct file_rules *rules, struct file_verdict skip)
+{
+    const struct known_file *entry = NULL, *differing = NULL;
+
+    while ((entry = known_files_find(list, KNOWN_BY_DIGEST, file, entry)) != NULL) {
+        /* The flags of a file that was only listed are unknown. */
+        const bool is_unknown = entry->state == FILE_IMPORTED && entry->selection == 0;
+
+        if (entry->state == FILE_COPY)
+            continue;
+        if (entry->selection == file->selection || is_unknown)
+            return differing == NULL ? skip : judge_known(entry, skip.kind, rules);
+        differing = differing != NULL ? differing : entry;
+    }
+    return differing != NULL ? verdict(VERDICT_REFUSE_SELECTED, differing) : skip;
+}
+
 struct file_verdict file_verdict_of(const struct known_files *list, const struct loaded_file *file,
                                     const struct file_rules *rules)
 {
-    const struct file_verdict found = judge(list, file, rules);
+    struct file_verdict found = judge(list, file, rules);
 
+    if (!rules->in_folder && (found.kind == VERDICT_SKIP_KNOWN || found.kind == VERDICT_SKIP_COPY))
+        found = judge_selection(list, file, rules, found);
     if (!rules->is_forced || file_verdict_loads(found.kind))
         return found;
     /* The retry of a forced load loads nothing twice, and a folder is not loaded all over again. */
@@ -267,6 +290,10 @@ void file_verdict_explain(const struct file_verdict *verdict, const char *name,
              "; to correct that delivery, name it with --changed replace --force, which lets its "
              "rows replace later ones"},
         [VERDICT_REFUSE_UNORDERED] = {"its name does not tell whether it is older than", ""},
+        [VERDICT_REFUSE_SELECTED] =
+            {"it was loaded as",
+             ", but with another --where, --partitions or --columns; add "
+             "--force only if the table lacks the rows that these flags choose"},
         [VERDICT_REFUSE_REMOVED] = {"it was loaded as",
                                     ", but a truncation, an overwrite or a DELETE may have removed "
                                     "its rows; add --force only if the table lacks them"}};

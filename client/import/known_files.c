@@ -77,6 +77,7 @@ void known_files_add(struct known_files *list, const struct loaded_file *file, u
     struct known_file entry = {.name = name,
                                .digest = file->digest,
                                .directory = file->directory,
+                               .selection = file->selection,
                                .stamp = file->stamp,
                                .version = version,
                                .state = (enum file_state)file->state,

@@ -17,7 +17,7 @@ enum known_index {
 struct known_file {
     char *name; /* owned */
     struct digest digest;
-    uint32_t directory;
+    uint32_t directory, selection;
     uint64_t stamp;
     uint64_t version; /* 0 while the entry is pending */
     enum file_state state;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The text of an entry is STATE ON_CHANGE DIGEST SIZE DIRECTORY STAMP IS_FORCED NAME, with single spaces.
- * The numbers are hexadecimal, and the name is percent-encoded. */
+/* The text of an entry is STATE ON_CHANGE DIGEST SIZE DIRECTORY STAMP FLAGS NAME, with single spaces. FLAGS is
+ * twice the selection, plus 1 if it was forced. The numbers are hexadecimal, and the name is percent-encoded. */
 #include "common/catalog/loaded_file.h"
 
 #include <endian.h>
@@ -35,9 +35,10 @@ void loaded_file_print(const struct loaded_file *file, struct buf *out)
     uint64_t digest[2];
 
     memcpy(digest, file->digest.bytes, sizeof digest);
-    buf_printf(out, "%s %s %016" PRIx64 "%016" PRIx64 " %" PRIx64 " %" PRIx32 " %" PRIx64 " %d ",
-               STATES[file->state], CHANGES[file->on_change], be64toh(digest[0]),
-               be64toh(digest[1]), file->size, file->directory, file->stamp, file->is_forced);
+    buf_printf(
+        out, "%s %s %016" PRIx64 "%016" PRIx64 " %" PRIx64 " %" PRIx32 " %" PRIx64 " %" PRIx64 " ",
+        STATES[file->state], CHANGES[file->on_change], be64toh(digest[0]), be64toh(digest[1]),
+        file->size, file->directory, file->stamp, (uint64_t)file->selection << 1 | file->is_forced);
     percent_encode(slice_str(file->name), "", out);
 }
 
@@ -106,19 +107,20 @@ static bool read_name(const char **at, char name[LOADED_FILE_NAME_BYTES])
 
 bool loaded_file_parse(const char **at, struct loaded_file *file)
 {
-    uint64_t directory = 0, is_forced = 0;
+    uint64_t directory = 0, flags = 0;
 
     *file = (struct loaded_file){0};
     const bool is_valid =
         read_word(at, STATES, sizeof STATES / sizeof STATES[0], &file->state) &&
         read_word(at, CHANGES, sizeof CHANGES / sizeof CHANGES[0], &file->on_change) &&
         read_digest(at, &file->digest) && read_number(at, &file->size) &&
-        read_number(at, &directory) && read_number(at, &file->stamp) &&
-        read_number(at, &is_forced) && read_name(at, file->name);
+        read_number(at, &directory) && read_number(at, &file->stamp) && read_number(at, &flags) &&
+        read_name(at, file->name);
 
     file->directory = (uint32_t)directory;
-    file->is_forced = is_forced == 1;
-    return is_valid && directory <= UINT32_MAX && is_forced <= 1;
+    file->is_forced = (flags & 1) != 0;
+    file->selection = (uint32_t)(flags >> 1);
+    return is_valid && directory <= UINT32_MAX && flags >> 1 <= UINT32_MAX;
 }
 
 uint32_t loaded_file_count(const char *list)

@@ -36,7 +36,8 @@ enum { LOADED_FILE_ASSUMED = 1 };
     F(UINT(uint64_t), stamp)     /* a hash that changes whenever the file does, or 0 */     \
     F(RANGE(uint8_t, FILE_LOADED, FILE_REMOVED), state)                                     \
     F(RANGE(uint8_t, FILE_CHANGE_UNSET, FILE_CHANGE_REPLACE), on_change) /* from here on */ \
-    F(BOOL, is_forced) /* the user has named it with --force */
+    F(BOOL, is_forced)                  /* the user has named it with --force */            \
+    F(ADDED(UINT(uint32_t)), selection) /* a hash of the flags that chose rows and columns, or 0 */
 RECORD_DECLARE(loaded_file, LOADED_FILE_FIELDS);
 
 const char *file_state_name(enum file_state state);

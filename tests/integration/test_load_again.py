@@ -255,8 +255,21 @@ def test_repeated_loop_skips_its_files(c, paths):
 def test_other_flags_load_a_file_again_only_with_a_label(c):
     t = Table(c)
     t.load(10, "--columns", "id,v")
-    assert SKIPPED in t.load(10, "--columns", "id, v") and SKIPPED in t.load(10, "--where", "v > 0")
+    assert SKIPPED in t.load(10, "--columns", "id, v", "--strict")
+    assert "with another --where" in t.load(10, "--columns", "id, v = 1", status=1)
     assert LOADED in t.load(10, "--label", t.name) and t.values() == [20]
+
+
+def test_file_that_is_loaded_in_parts_is_refused_until_each_is_forced(c):
+    t = Table(c, DUPLICATE)
+    Path("parts.csv").write_text("id,v\n1,1\n2,2\n3,3\n")
+    t.run("parts.csv", "--where", "v = 1")
+    assert "with another --where" in t.run("parts.csv", "--where", "v = 2", status=1)
+    assert "with another --where" in t.run("parts.csv", status=1)
+    for v in 2, 3, 3:
+        t.run("parts.csv", "--where", f"v = {v}", "--force")
+    assert all(SKIPPED in t.run("parts.csv", "--where", f"v = {v}") for v in (1, 2, 3))
+    assert t.values() == [1, 2, 3]
 
 
 def test_content_returns_in_another_directory(c):
