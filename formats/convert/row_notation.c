@@ -217,9 +217,10 @@ void row_notation_explain(const struct row_notation *notation, const struct row_
 
     buf_printf(out, "column(%s) ", mapping->targets[target].name);
     if (field->kind == NOTED_DATE)
-        buf_printf(
-            out, "is not a date with date_format %s; correct the value, or declare another format",
-            options->notation.date_format);
+        buf_printf(out,
+                   "is not a date with date_format %s; correct the value, or " LOAD_DECLARE_NOTATION
+                   " another date_format",
+                   options->notation.date_format);
     else
         explain_number(options, field, fault->reading, out);
     buf_printf(out, ", src value is %.*s", (int)utf8_prefix_len(text.data, text.len, TYPE_TEXT_MAX),

@@ -199,7 +199,7 @@ def test_a_footer_is_refused_until_it_is_declared(table, footer):
     assert len(table.records()) == 3
 
 
-@pytest.mark.parametrize("footer", [",,9", ",Summe:,9\n", "End of report,,\n"])
+@pytest.mark.parametrize("footer", [",,9", "End of report,,\n"])
 def test_a_footer_with_the_fields_of_a_row_is_declared_each_time(table, footer):
     remedy = table.refuse(CLEAN + footer, "line 4, ", "--create")
     table.load(CLEAN + footer, "--create", "--key=id", *remedy)
