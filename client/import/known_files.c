@@ -48,8 +48,8 @@ struct version_span known_files_gaps(const struct known_files *list, uint64_t la
 {
     uint64_t first = 1;
 
-    for (uint32_t i = list->committed; i-- > 0 && list->entries[i].version >= last;)
-        last -= list->entries[i].version == last;
+    for (uint32_t i = list->committed; i > 0 && list->entries[i - 1].version >= last; i--)
+        last -= list->entries[i - 1].version == last;
     for (uint32_t i = 0; i < list->committed && list->entries[i].version <= first; i++)
         first += list->entries[i].version == first;
     return (struct version_span){last != 0 ? first : 0, last};

@@ -107,7 +107,7 @@ static bool resembles_date(struct slice field)
         const uint8_t *at = field.data + mark;
         const size_t digits = isdigit(at[2]) ? 2 : 1;
 
-        if (memchr("./-", at[0], 3) != NULL && isdigit(at[-1]) && isdigit(at[1]) &&
+        if ((at[0] == '.' || at[0] == '/' || at[0] == '-') && isdigit(at[-1]) && isdigit(at[1]) &&
             at[1 + digits] == at[0])
             return true;
     }
