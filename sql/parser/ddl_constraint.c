@@ -38,7 +38,7 @@ static int refuse(struct tg_errmsg *msg, const char *what, const char *variable)
 {
     return tg_fail(msg, TG_UNSUPPORTED,
                    "%s is not enforced, so rows could violate it; add NOT ENFORCED after the "
-                   "constraint, or run SET %s = 0",
+                   "constraint, or run SET %s = 0 in a MySQL session",
                    what, variable);
 }
 
