@@ -139,7 +139,8 @@ bool load_known_has_stamp(const struct file_load *job, const char *name, uint64_
     snprintf(file.name, sizeof file.name, "%s", name);
     const struct known_file *entry = known_files_find(&job->known.list, KNOWN_BY_NAME, &file, NULL);
 
-    return entry != NULL && entry->stamp == stamp && entry->state != FILE_REVERTED;
+    return entry != NULL && entry->stamp == stamp && entry->state != FILE_REVERTED &&
+           entry->selection == job->options->selection;
 }
 
 /* ---- Choosing the files ---- */
@@ -225,10 +226,12 @@ static int assume_loaded(struct file_load *job)
     for (size_t i = 0; err == 0 && i < job->count; i++) {
         const struct input_file *file = &job->uploads[i].file;
         const struct loaded_file entry = entry_of(job, file, FILE_IMPORTED);
+        const enum file_verdict_kind kind = file_verdict_of(&job->known.list, &entry, &rules).kind;
 
-        if (file_verdict_of(&job->known.list, &entry, &rules).kind == VERDICT_SKIP_KNOWN)
+        if (kind == VERDICT_SKIP_KNOWN)
             continue;
-        err = note(job, file, FILE_IMPORTED);
+        /* As a copy, a file that was loaded with other flags can still be reverted. */
+        err = note(job, file, kind == VERDICT_REFUSE_SELECTED ? FILE_COPY : FILE_IMPORTED);
         is_settled = true;
     }
     /* The table needs one entry as the user's word. As a copy, the file can still be reverted. */

@@ -217,8 +217,8 @@ static struct file_verdict judge(const struct known_files *list, const struct lo
     return judge_contents(list, file, rules);
 }
 
-/* For a named file that `skip` would skip. A job may load one file in parts, each with another condition. The
- * old files of a folder stay known whatever its flags become. */
+/* For a file that `skip` would skip. A job may load one file in parts, each with another condition, so the
+ * file is known only under the flags that it was loaded or listed with. */
 static struct file_verdict judge_selection(const struct known_files *list,
                                            const struct loaded_file *file,
                                            const struct file_rules *rules, struct file_verdict skip)
@@ -229,11 +229,10 @@ static struct file_verdict judge_selection(const struct known_files *list,
         /* The flags of a file that was only listed are unknown. */
         const bool is_unknown = entry->state == FILE_IMPORTED && entry->selection == 0;
 
-        if (entry->state == FILE_COPY)
-            continue;
         if (entry->selection == file->selection || is_unknown)
             return differing == NULL ? skip : judge_known(entry, skip.kind, rules);
-        differing = differing != NULL ? differing : entry;
+        if (differing == NULL && entry->state != FILE_COPY)
+            differing = entry;
     }
     return differing != NULL ? verdict(VERDICT_REFUSE_SELECTED, differing) : skip;
 }
@@ -243,7 +242,7 @@ struct file_verdict file_verdict_of(const struct known_files *list, const struct
 {
     struct file_verdict found = judge(list, file, rules);
 
-    if (!rules->in_folder && (found.kind == VERDICT_SKIP_KNOWN || found.kind == VERDICT_SKIP_COPY))
+    if (found.kind == VERDICT_SKIP_KNOWN || found.kind == VERDICT_SKIP_COPY)
         found = judge_selection(list, file, rules, found);
     if (!rules->is_forced || file_verdict_loads(found.kind))
         return found;
@@ -251,7 +250,10 @@ struct file_verdict file_verdict_of(const struct known_files *list, const struct
     const bool is_retry = found.kind == VERDICT_SKIP_KNOWN && found.other->state == FILE_LOADED &&
                           found.other->is_forced && list->committed > 0 &&
                           found.other->version == list->entries[list->committed - 1].version;
-    if (is_retry || (rules->in_folder && !file_verdict_refuses(found.kind)))
+    const bool is_known =
+        !file_verdict_refuses(found.kind) || found.kind == VERDICT_REFUSE_SELECTED;
+
+    if (is_retry || (rules->in_folder && is_known))
         return found;
     return verdict(VERDICT_LOAD, NULL);
 }
@@ -292,8 +294,9 @@ void file_verdict_explain(const struct file_verdict *verdict, const char *name,
         [VERDICT_REFUSE_UNORDERED] = {"its name does not tell whether it is older than", ""},
         [VERDICT_REFUSE_SELECTED] =
             {"it was loaded as",
-             ", but with another --where, --partitions or --columns; add "
-             "--force only if the table lacks the rows that these flags choose"},
+             ", but with another --where, --partitions or --columns; name it with "
+             "the new flags, and add --force if the table lacks the rows that they choose, or else "
+             "--assume-loaded"},
         [VERDICT_REFUSE_REMOVED] = {"it was loaded as",
                                     ", but a truncation, an overwrite or a DELETE may have removed "
                                     "its rows; add --force only if the table lacks them"}};

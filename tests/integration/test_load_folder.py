@@ -82,7 +82,7 @@ def test_new_files_load_in_order_and_known_ones_are_skipped(c):
     assert "2 loaded, 0 known, 0 waiting, 0 rejected" in inbox.load()
     inbox.put("day11.csv", csv((2, 11)))
     c.sql(f"INSERT INTO d.{inbox.name} VALUES (3, 0)")
-    assert "1 loaded, 2 known" in inbox.load("--columns", "id, v")
+    assert "1 loaded, 2 known" in inbox.load("--strict")
     assert inbox.rows() == [(1, 10), (2, 11), (3, 0)]
     listing = inbox.run("files").splitlines()[1:]
     assert [(line.split()[1], line.split()[-1]) for line in listing] == [
@@ -90,6 +90,33 @@ def test_new_files_load_in_order_and_known_ones_are_skipped(c):
         ("2", "day10.csv"),
         ("1", "day9.csv"),
     ]
+
+
+def test_another_part_of_a_folders_file_loads_only_by_its_name(c):
+    inbox = Inbox(c)
+    path = inbox.put("d1.csv", csv((1, 0), (2, 1)))
+    inbox.load("--where", "v = 0")
+    for flags in (), ("--force",):
+        assert "with another --where" in inbox.load("--where", "v = 1", *flags, status=1)
+    inbox.run("load", path, "--where", "v = 1", "--force")
+    assert all("0 loaded, 1 known" in inbox.load("--where", f"v = {v}") for v in (0, 1))
+    assert inbox.rows() == [(1, 0), (2, 1)]
+
+
+@pytest.mark.parametrize("model", [DUPLICATE, UNIQUE])
+@pytest.mark.parametrize("flags", [(), ("--where", "v < 9")])
+def test_job_with_new_flags_keeps_its_old_files_once_they_are_assumed(c, model, flags):
+    inbox = Inbox(c, model, "LOAD_PRIV, ALTER_PRIV")
+    old = [inbox.put(f"d{i}.csv", csv((i, i))) for i in (1, 2)]
+    inbox.load("--where", "v < 5")
+    inbox.put("d3.csv", csv((3, 7)))
+    output = inbox.load(*flags, status=1)
+    assert "--assume-loaded" in output and "1 loaded, 0 known, 0 waiting, 2 rejected" in output
+    inbox.run("load", *old, *flags, "--assume-loaded")
+    assert "0 loaded, 3 known" in inbox.load(*flags)
+    inbox.run("revert", "--file", "d1.csv")
+    inbox.load(*flags)
+    assert inbox.rows() == [(2, 2), (3, 7)]
 
 
 def test_rejected_file_stops_no_other_and_is_tried_again(c):
