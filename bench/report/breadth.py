@@ -193,6 +193,9 @@ class Bench:
                 results.setdefault(side, result)
                 for kind, seconds in times.items():
                     kinds[kind].append(document.rounded(seconds))
+        for system in ours, peer:
+            if isinstance(system, Node) and task.writes and size == "large":
+                system.purge()
         for name, (our_side, their_side) in pairs.items():
             expect(f"result through {name}", results[our_side], results[their_side])
             target = task.target if size == "large" else None

@@ -13,6 +13,7 @@ import os
 import shutil
 import subprocess
 import sys
+import time
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from pathlib import Path
@@ -32,6 +33,7 @@ from harness import Run, expect
 from tidegate_cluster import AUTHORIZATION, Tidegate, connect
 
 PLACES = (f"place{number}" for number in itertools.count())
+PURGE_WAIT_S = 3  # for a participant to begin freeing space; a small table frees none
 HTTP_FORMATS = {
     "csv": {"format": "csv_with_names", "column_separator": ",", "enclose": '"', "escape": '"'}
     | {"empty_field_as_null": "true"},
@@ -167,8 +169,17 @@ class Node(System):
 
     def clear(self) -> None:
         self.client.sql(f"DROP DATABASE {self.place} FORCE")
-        self.client.sql("PURGE CATALOG RECYCLE BIN")
         super().clear()
+
+    def purge(self) -> None:
+        """Frees the space of the cleared places. That happens in the background, so doing it after
+        each sample would slow the next."""
+        before = self.cluster.disk_bytes()
+        self.client.sql("PURGE CATALOG RECYCLE BIN")
+        deadline = time.monotonic() + PURGE_WAIT_S
+        while self.cluster.disk_bytes() >= before and time.monotonic() < deadline:
+            time.sleep(0.05)
+        self.run.settle()
 
     def create(self, table: str, rows: pa.Table, given: Given) -> None:
         key = "id" if has_key(given) else None
