@@ -8,12 +8,15 @@
 
 #include "common/base/check.h"
 
-/* The same hash with the widest instructions of the CPU. Scans checksum every block that they read. */
+/* The same hash with the widest instructions of the CPU. Scans checksum every block that they read, and
+ * loads digest every byte that they store. */
 #if defined(__x86_64__) && __has_include(<xxh_x86dispatch.h>)
 #define XXH_DISPATCH_DISABLE_REPLACE
 #include <xxh_x86dispatch.h>
 #else
-#define XXH3_64bits_dispatch XXH3_64bits
+#define XXH3_64bits_dispatch         XXH3_64bits
+#define XXH3_128bits_dispatch        XXH3_128bits
+#define XXH3_128bits_update_dispatch XXH3_128bits_update
 #endif
 
 uint64_t checksum64(const void *data, size_t len)
@@ -44,7 +47,7 @@ static struct digest digest_from(XXH128_hash_t hash)
 
 struct digest digest_of(const void *data, size_t len)
 {
-    return digest_from(XXH3_128bits(data, len));
+    return digest_from(XXH3_128bits_dispatch(data, len));
 }
 
 /* struct digest_stream is an opaque alias; libxxhash allocates the aligned state. */
@@ -59,7 +62,7 @@ struct digest_stream *digest_stream_open(void)
 void digest_stream_add(struct digest_stream *stream, const void *data, size_t len)
 {
     if (len > 0)
-        TG_CHECK(XXH3_128bits_update((XXH3_state_t *)stream, data, len) == XXH_OK);
+        TG_CHECK(XXH3_128bits_update_dispatch((XXH3_state_t *)stream, data, len) == XXH_OK);
 }
 
 struct digest digest_stream_value(const struct digest_stream *stream)

@@ -92,6 +92,9 @@ static int compress(ZSTD_CCtx *context, struct slice bytes, size_t frame_bytes, 
         TG_CHECK(size <= UINT16_MAX);
         store_u16le(to + i * SIZE_BYTES, (uint16_t)size);
         *len += size;
+        /* Encrypted or compressed values. The rest is unlikely to make up for them. */
+        if (i == count / 4 && *len > (i + 1) * frame_bytes)
+            return TG_LIMIT;
     }
     return 0;
 }

@@ -15,7 +15,7 @@
 #include "participant/storage/block/block_format.h"
 
 /* Appends the frames of 1 to BLOCK_BYTES_MAX bytes, which are not in `out`. Returns 0, TG_NOMEM, or
- * TG_LIMIT if they need more than `limit` bytes. Appends nothing on failure. */
+ * TG_LIMIT if they need more than `limit` bytes, or their first quarter does not shrink. Appends nothing on failure. */
 int block_frames_append(struct slice bytes, bool are_short, size_t limit, struct buf *out);
 
 /* Points into the block. */
