@@ -14,7 +14,7 @@ from export_history import Export
 from iceberg_table import Table
 from object_server import ObjectServer
 
-RELEASES = list(previous_release.COMMITS)
+RELEASES = previous_release.ALL
 OPENED = RELEASES[RELEASES.index("0.4.0") :]  # this list never loses a release
 
 
@@ -64,6 +64,8 @@ def test_directories_open_and_exports_continue(cluster, tmp_path, release):
     stored_sample.compact(c, sample["after"])
     stored_sample.check_rows(c, sample["after"])
     stored_sample.commit_waiting(c, sample["precommit"])
+    if "files" in sample:
+        stored_sample.check_files(c, tmp_path, sample["files"])
 
     c.lake = tmp_path / "lake"
     with ObjectServer() as s3:
@@ -86,6 +88,8 @@ def test_backup_restores(cluster, tmp_path, release):
 
     stored_sample.load_more(c, sample["more"])
     stored_sample.check_latest_rows(c, sample["after"])
+    if "files" in sample:
+        stored_sample.check_files(c, tmp_path, sample["files"])
 
 
 @pytest.mark.convention

@@ -23,11 +23,13 @@ COMMITS = {
     "0.4.0": "1eff2c5e101b3efd3161f70f39e40b62f757a037",
     "0.5.0": "dc32c3c1413532402dc61ea551832f82916ea053",
 }
+CURRENT = "0.6.0"  # this tree, whose last commit is not known yet
+ALL = [*COMMITS, CURRENT]
 
 
 def level_of(release):
     """The release's highest feature level."""
-    return list(COMMITS).index(release) + 1
+    return ALL.index(release) + 1
 
 
 def build_release(release):
@@ -57,6 +59,8 @@ def build_release(release):
 
 def programs(release=RELEASE):
     """The directory of a release's programs."""
+    if release == CURRENT:
+        return tide.BIN
     variable = {RELEASE: "TIDEGATE_RELEASE_BIN", OLDEST: "TIDEGATE_OLDEST_BIN"}.get(release)
     return os.path.abspath((variable and os.environ.get(variable)) or build_release(release))
 

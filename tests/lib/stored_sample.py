@@ -7,6 +7,8 @@ tests/upgrade/make_sample.py makes one archive for each release:
                                 "more": further loads, as [table, body, headers]
                                 "after": the rows of each version once the release had run those
                                 "precommit": the transaction that waits in the table WAITING
+                                "files": from 0.6.0 on, "known" ones of the table DELIVERED and a "new" one, as
+                                [name, text, flags], and the "new_row" that its declarations make of that
                                 "stopped_s": the time at which the nodes were stopped
     backup/                     of the same moment as "before"
     coordinator/, participant/  the data directories; from 0.4.0 on
@@ -14,6 +16,7 @@ tests/upgrade/make_sample.py makes one archive for each release:
 
 A sample names its own tables, reads and loads, so the script can change without outdating it."""
 
+import contextlib
 import json
 import tarfile
 from concurrent.futures import ThreadPoolExecutor
@@ -24,6 +27,7 @@ import tide
 FOLDER = tide.SOURCE / "tests/golden/releases"
 LATEST = "_scan"
 WAITING = "waiting"
+DELIVERED = "delivered"
 INSTANT_FIELDS = "version", "action", "label", "txn", "completed_us"
 
 
@@ -116,6 +120,22 @@ def commit_waiting(c, precommit):
 def load_more(c, loads):
     for table, body, headers in loads:
         c.load_ok(table, body.encode(), headers)
+
+
+def load_file(c, folder, name, text, flags):
+    """The path is relative, so that a sample has none of the machine's."""
+    Path(folder, name).write_text(text)
+    with contextlib.chdir(folder):
+        return tide.run("tidegate", "load", "--url", c.address(), f"d.{DELIVERED}", name, *flags)
+
+
+def check_files(c, folder, files):
+    """The list must know its files with their flags, and the table its notation."""
+    before = read(c, DELIVERED, LATEST)
+    for file in files["known"]:
+        assert "Already loaded" in load_file(c, folder, *file)
+    load_file(c, folder, *files["new"])
+    assert read(c, DELIVERED, LATEST) == [*before, files["new_row"]]
 
 
 def compact(c, tables):

@@ -69,6 +69,8 @@ def fill(c, s3, level, folder):
     if has_directories:
         start_anew_on_host(c)
     db.write_flushed()
+    if level >= 6:
+        db.sql("ALTER TABLE types SET ('export.partition_by' = 'month(c11)')")
     if has_directories:
         c.lake = folder
         exports = [Export(c, name, None, s3, write_mode=mode) for name, mode in EXPORTS.items()]
@@ -80,6 +82,8 @@ def fill(c, s3, level, folder):
         export.check()
         export.sql("PAUSE EXPORT @")  # until the test has given it another endpoint
     sample = {"precommit": db.precommit(), "more": db.more_loads()}
+    if level >= 6:
+        sample["files"] = db.deliver_files(folder.parent)
     sample["before"] = stored_sample.observe(c, db.tables, OTHER_READS)
     scope = ["--all"] if level >= 2 else ["-D", "d"]
     backup = "backup", "create", "--url", c.address(), *scope, folder / "backup"
@@ -126,6 +130,6 @@ def main(release):
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2 or sys.argv[1] not in previous_release.COMMITS:
+    if len(sys.argv) != 2 or sys.argv[1] not in previous_release.ALL:
         sys.exit(__doc__)
     main(sys.argv[1])

@@ -237,6 +237,22 @@ class Database:
         if self.level >= 4:
             self.sql("ALTER TABLE altered MODIFY COLUMN s STRUCT<p:BIGINT,q:STRING>")
 
+    def deliver_files(self, folder):
+        """Makes a table that has declarations and a list of files. Returns those as stored_sample has them."""
+        header = "Bericht\nk;Tag;Betrag\n"
+        files = {
+            "known": [
+                ["1.csv", header + "1;31.01.2026;1.234,50\n", []],
+                ["2.csv", header + "2;13.02.2026;0,10\n3;14.02.2026;-1,00\n", ["--where", "k = 2"]],
+            ],
+            "new": ["3.csv", header + "4;01.03.2026;2.000\n", []],
+            "new_row": '{"k":4,"Tag":"2026-03-01","Betrag":2000.00}',
+        }
+        for name, text, flags in files["known"]:
+            stored_sample.load_file(self.c, folder, name, text, [*flags, "--create"])
+        self.tables.append(stored_sample.DELIVERED)
+        return files
+
     def precommit(self):
         rows = [1, "[replaced]"], [2, "[added,null]"]
         return self.c.precommit(stored_sample.WAITING, body_of(rows), {"label": "waiting"})
