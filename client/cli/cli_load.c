@@ -506,7 +506,7 @@ static uint64_t hash_label_flags(const struct load_flags *f)
     return hash;
 }
 
-/* For loaded_file.selection. Spaces do not count. The hash is stored, so it must not change. */
+/* For loaded_file.selection. Spaces count only between quotes. The hash is stored, so it must not change. */
 static uint32_t hash_selection(const struct load_flags *f)
 {
     static const char *const names[] = {"columns", "where", "partitions"};
@@ -519,8 +519,11 @@ static uint32_t hash_selection(const struct load_flags *f)
 
         if (value != NULL)
             buf_printf(&text, "\n%s:", names[i]);
-        for (; value != NULL && *value != '\0'; value++)
-            buf_append(&text, value, *value != ' ');
+        for (char quote = 0; value != NULL && *value != '\0'; value++) {
+            if (quote == 0 ? strchr("'\"`", *value) != NULL : *value == quote)
+                quote = quote == 0 ? *value : 0;
+            buf_append(&text, value, *value != ' ' || quote != 0);
+        }
     }
     TG_CHECK_MEMORY(text.err == 0);
     const uint32_t hash = text.len > 0 ? (uint32_t)checksum64(text.data, text.len) | 1 : 0;

@@ -62,8 +62,8 @@ static const struct known_file *find_twin(const struct known_files *list,
 
     do
         entry = known_files_find(list, KNOWN_BY_DIGEST, file, entry);
-    while (entry != NULL && entry->state == FILE_COPY);
-    return entry != NULL && entry->state != FILE_EMPTY ? entry : NULL;
+    while (entry != NULL && (entry->state == FILE_COPY || entry->state == FILE_EMPTY));
+    return entry;
 }
 
 static const struct known_file *find_successor(const struct known_files *list,
@@ -116,6 +116,26 @@ static bool shares_version(const struct known_files *list, const struct known_fi
     return false;
 }
 
+/* Whether an earlier load has also brought rows of this delivery, so that one revert would leave some. */
+static bool has_other_part(const struct known_files *list, const struct known_file *delivery)
+{
+    const struct loaded_file contents = {.digest = delivery->digest};
+    const struct known_file *entry = delivery;
+
+    while ((entry = known_files_find(list, KNOWN_BY_DIGEST, &contents, entry)) != NULL)
+        if (entry->state == FILE_LOADED && entry->selection != delivery->selection &&
+            strcmp(entry->name, delivery->name) == 0)
+            return true;
+    return false;
+}
+
+/* The flags of a file that was only listed are unknown, and so match any. */
+static bool has_selection(const struct known_file *entry, const struct loaded_file *file)
+{
+    return entry->selection == file->selection ||
+           (entry->state == FILE_IMPORTED && entry->selection == 0);
+}
+
 /* ---- The rules ---- */
 
 static struct file_verdict verdict(enum file_verdict_kind kind, const struct known_file *other)
@@ -159,7 +179,7 @@ static struct file_verdict judge_replacement(const struct known_files *list,
                                              const struct known_file *delivery)
 {
     if (delivery->state != FILE_LOADED || delivery->directory != file->directory ||
-        shares_version(list, delivery))
+        shares_version(list, delivery) || has_other_part(list, delivery))
         return verdict(VERDICT_REFUSE_IRREPLACEABLE, delivery);
     return judge_order(list, file, rules, verdict(VERDICT_REPLACE, delivery));
 }
@@ -218,31 +238,43 @@ static struct file_verdict judge(const struct known_files *list, const struct lo
 }
 
 /* For a file that `skip` would skip. A job may load one file in parts, each with another condition, so the
- * file is known only under the flags that it was loaded or listed with. */
+ * file is known only under the flags that it was loaded or listed with. A folder's copy leaves that to its
+ * original. */
 static struct file_verdict judge_selection(const struct known_files *list,
                                            const struct loaded_file *file,
                                            const struct file_rules *rules, struct file_verdict skip)
 {
-    const struct known_file *entry = NULL, *differing = NULL;
+    const bool is_copy = skip.kind == VERDICT_SKIP_COPY || skip.other->state == FILE_COPY;
+    const struct known_file *entry = NULL, *loaded = NULL;
 
+    if (has_selection(skip.other, file) || (is_copy && rules->in_folder))
+        return skip;
     while ((entry = known_files_find(list, KNOWN_BY_DIGEST, file, entry)) != NULL) {
-        /* The flags of a file that was only listed are unknown. */
-        const bool is_unknown = entry->state == FILE_IMPORTED && entry->selection == 0;
-
-        if (entry->selection == file->selection || is_unknown)
-            return differing == NULL ? skip : judge_known(entry, skip.kind, rules);
-        if (differing == NULL && entry->state != FILE_COPY)
-            differing = entry;
+        if (entry->state != FILE_REVERTED && has_selection(entry, file))
+            return entry->state == FILE_COPY
+                       ? skip
+                       : judge_known(entry, is_copy ? skip.kind : VERDICT_SKIP_KNOWN, rules);
+        if (loaded == NULL && has_counted(entry))
+            loaded = entry;
     }
-    return differing != NULL ? verdict(VERDICT_REFUSE_SELECTED, differing) : skip;
+    if (loaded == NULL)
+        return skip.other->state == FILE_EMPTY
+                   ? judge_order(list, file, rules, verdict(VERDICT_LOAD, NULL))
+                   : skip;
+    /* Only the command's own flag counts. One that the table remembers is about new contents. */
+    if (file->on_change == FILE_CHANGE_REPLACE && !rules->overwrites &&
+        loaded == find_delivery(list, file))
+        return judge_replacement(list, file, rules, loaded);
+    return verdict(VERDICT_REFUSE_SELECTED, loaded);
 }
 
 struct file_verdict file_verdict_of(const struct known_files *list, const struct loaded_file *file,
                                     const struct file_rules *rules)
 {
     struct file_verdict found = judge(list, file, rules);
+    const bool is_known = !file_verdict_loads(found.kind) && !file_verdict_refuses(found.kind);
 
-    if (found.kind == VERDICT_SKIP_KNOWN || found.kind == VERDICT_SKIP_COPY)
+    if (is_known)
         found = judge_selection(list, file, rules, found);
     if (!rules->is_forced || file_verdict_loads(found.kind))
         return found;
@@ -250,9 +282,6 @@ struct file_verdict file_verdict_of(const struct known_files *list, const struct
     const bool is_retry = found.kind == VERDICT_SKIP_KNOWN && found.other->state == FILE_LOADED &&
                           found.other->is_forced && list->committed > 0 &&
                           found.other->version == list->entries[list->committed - 1].version;
-    const bool is_known =
-        !file_verdict_refuses(found.kind) || found.kind == VERDICT_REFUSE_SELECTED;
-
     if (is_retry || (rules->in_folder && is_known))
         return found;
     return verdict(VERDICT_LOAD, NULL);
@@ -277,7 +306,7 @@ void file_verdict_explain(const struct file_verdict *verdict, const char *name,
                                     "choice"},
         [VERDICT_REFUSE_IRREPLACEABLE] =
             {"it cannot replace",
-             ", which came from another directory, with other files, with a backup or by "
+             ", which came from another directory, with other files, in parts, with a backup or by "
              "--assume-loaded, or has lost rows since; remove those rows, and load this file with "
              "--force"},
         [VERDICT_REFUSE_RETURNED] = {"its contents were loaded before, and then",
@@ -285,8 +314,7 @@ void file_verdict_explain(const struct file_verdict *verdict, const char *name,
                                      "this is only a copy, leave it out"},
         [VERDICT_REFUSE_OLDER] = {"by its name it is older than",
                                   ", so it came late or an earlier run rejected it; remove it, or "
-                                  "force it and then the later "
-                                  "files; --force lets its rows replace later ones"},
+                                  "add --force, which lets its rows replace later ones"},
         [VERDICT_REFUSE_CHANGED_OLDER] =
             {"it has changed since it was loaded, and by its name it is older than",
              "; to correct that delivery, name it with --changed replace --force, which lets its "
@@ -294,9 +322,10 @@ void file_verdict_explain(const struct file_verdict *verdict, const char *name,
         [VERDICT_REFUSE_UNORDERED] = {"its name does not tell whether it is older than", ""},
         [VERDICT_REFUSE_SELECTED] =
             {"it was loaded as",
-             ", but with another --where, --partitions or --columns; name it with "
-             "the new flags, and add --force if the table lacks the rows that they choose, or else "
-             "--assume-loaded"},
+             ", but with another --where, --partitions or --columns; to replace "
+             "that load, add --changed replace; to keep it, name the file with these flags and "
+             "--assume-loaded; to add "
+             "other rows of the file, name it with --force"},
         [VERDICT_REFUSE_REMOVED] = {"it was loaded as",
                                     ", but a truncation, an overwrite or a DELETE may have removed "
                                     "its rows; add --force only if the table lacks them"}};

@@ -271,6 +271,14 @@ def test_file_that_is_loaded_in_parts_is_refused_until_each_is_forced(c):
     assert all(SKIPPED in t.run("parts.csv", "--where", f"v = {v}") for v in (1, 2, 3))
     assert t.values() == [1, 2, 3]
 
+    tide.run("tidegate", "revert", f"d.{t.name}", "--url", c.address(), "--file", "parts.csv")
+    assert SKIPPED in t.run("parts.csv", "--where", "v = 1")
+    t.run("parts.csv", "--where", "v = '4'", "--force")
+    assert "with another --where" in t.run("parts.csv", "--where", "v = ' 4'", status=1)
+    Path("copy.csv").write_text(Path("parts.csv").read_text())
+    t.run("copy.csv", "--where", "v = 1")
+    assert t.values() == [1, 2]
+
 
 def test_content_returns_in_another_directory(c):
     t = Table(c, UNIQUE)

@@ -100,7 +100,22 @@ def test_another_part_of_a_folders_file_loads_only_by_its_name(c):
         assert "with another --where" in inbox.load("--where", "v = 1", *flags, status=1)
     inbox.run("load", path, "--where", "v = 1", "--force")
     assert all("0 loaded, 1 known" in inbox.load("--where", f"v = {v}") for v in (0, 1))
+    inbox.put("d1.csv", csv((1, 0), (3, 1)))
+    assert "in parts" in inbox.load("--where", "v = 0", "--changed", "replace", status=1)
     assert inbox.rows() == [(1, 0), (2, 1)]
+
+
+def test_wider_condition_replaces_the_loads_of_a_folder_but_not_its_copies(c):
+    inbox = Inbox(c, DUPLICATE, "LOAD_PRIV, ALTER_PRIV")
+    for name, day in ("d1.csv", 1), ("d1 (1).csv", 1), ("d2.csv", 2):
+        inbox.put(name, csv((day, 0), (day, 1)))
+    inbox.put("d3.csv", csv((3, 1)))
+    inbox.load("--where", "v = 0")
+    assert "1 loaded, 1 known, 0 waiting, 2 rejected" in inbox.load(status=1)
+    assert "2 loaded, 2 known" in inbox.load("--changed", "replace")
+    assert "0 loaded, 4 known" in inbox.load()
+    assert "with another --where" in inbox.load("--where", "v = 0", status=1)
+    assert inbox.rows() == [(1, 0), (1, 1), (2, 0), (2, 1), (3, 1)]
 
 
 @pytest.mark.parametrize("model", [DUPLICATE, UNIQUE])
