@@ -100,11 +100,11 @@ static bool resembles_value(struct slice field)
     return has_digit;
 }
 
-/* Whether a field has one or two digits between two equal marks, as most dates have and no number has. */
-static bool resembles_date(struct slice field)
+/* Whether a text has one or two digits between two equal marks, as most dates have and no number has. */
+static bool resembles_date(struct slice text)
 {
-    for (size_t mark = 1; mark + 3 < field.len; mark++) {
-        const uint8_t *at = field.data + mark;
+    for (size_t mark = 1; mark + 3 < text.len; mark++) {
+        const uint8_t *at = text.data + mark;
         const size_t digits = isdigit(at[2]) ? 2 : 1;
 
         if ((at[0] == '.' || at[0] == '/' || at[0] == '-') && isdigit(at[-1]) && isdigit(at[1]) &&
@@ -114,39 +114,9 @@ static bool resembles_date(struct slice field)
     return false;
 }
 
-static struct slice field_at(struct slice line, const uint32_t *begins, const uint32_t *ends,
-                             uint32_t index)
-{
-    return slice_of(line.data + begins[index], ends[index] - begins[index]);
-}
-
-static bool is_empty(struct slice field)
-{
-    return is_blank(field) || slice_equal_str(field, "\"\"");
-}
-
-/* For a line with the fields of a row. The first that is not empty must be just a label, because a row may
- * begin with "Total Energies" and have no further values. A payment to "TOTAL" has a date, and no gap. */
-static bool is_totals(const struct csv_format *format, enum csv_place place, struct slice line)
-{
-    struct csv_format split = *format;
-    uint32_t begins[COLUMNS_MAX], ends[COLUMNS_MAX], label = 0;
-    bool has_gap = false, has_date = false;
-    struct csv_row row;
-
-    split.columns = COLUMNS_MAX;
-    (void)csv_row_split(&split, line.data, 0, line.len, true, begins, ends, &row);
-    const uint32_t count = MIN(row.found, COLUMNS_MAX);
-    while (label + 1 < count && is_empty(field_at(line, begins, ends, label)))
-        label++;
-    for (uint32_t i = label + 1; i < count; i++) {
-        has_gap |= is_empty(field_at(line, begins, ends, i));
-        has_date |= resembles_date(field_at(line, begins, ends, i));
-    }
-    return csv_extras_find_label(field_at(line, begins, ends, label)) == TOTALS_LABEL &&
-           (has_gap || !has_date || (label == 0 && place == CSV_BELOW_VALUES));
-}
-
+/* A line with the fields of a row is none only if its whole first field is a label of totals. A row may
+ * begin with an empty field or with "Total Energies", and may have no further values. In a column of text,
+ * the label may also be the name of a payee, whose row has a date. */
 static bool may_be_row(const struct csv_format *format, uint32_t columns, enum csv_place place,
                        struct slice line, bool is_ended)
 {
@@ -161,7 +131,8 @@ static bool may_be_row(const struct csv_format *format, uint32_t columns, enum c
     const struct slice first = slice_of(line.data, end);
 
     if (row.found == columns || row.found == columns - format->last_optional)
-        return !is_totals(format, place, line);
+        return csv_extras_find_label(first) != TOTALS_LABEL ||
+               (place != CSV_BELOW_VALUES && resembles_date(line));
     if (place == CSV_ABOVE_ROWS || row.found > columns)
         return false;
     if (place != CSV_BELOW_TEXT && resembles_value(first))

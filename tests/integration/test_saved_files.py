@@ -199,7 +199,7 @@ def test_a_footer_is_refused_until_it_is_declared(table, footer):
     assert len(table.records()) == 3
 
 
-@pytest.mark.parametrize("footer", [",,9", "End of report,,\n"])
+@pytest.mark.parametrize("footer", [",,9", ",Summe:,9\n", "End of report,,\n"])
 def test_a_footer_with_the_fields_of_a_row_is_declared_each_time(table, footer):
     remedy = table.refuse(CLEAN + footer, "line 4, ", "--create")
     table.load(CLEAN + footer, "--create", "--key=id", *remedy)
@@ -258,7 +258,9 @@ def test_flags_that_repeat_the_table_drop_no_rows(table):
     assert table.records() == RECORDS
 
 
-@pytest.mark.parametrize("row", [";Bob;5", "Total Energies;2;5", "Acme Ltd;;", "TOTAL;4.2.2026;71"])
+@pytest.mark.parametrize(
+    "row", [";Bob;5", "Total Energies;2;5", "Acme Ltd;;", "TOTAL;4.2.2026;", ";TOTAL;71"]
+)
 def test_remembered_lines_are_never_rows(table, row):
     header, first = "firm;who;n\n", "Acme;Ann;1\n"
     table.load(header + first + "Total;;1\n", "--create", "--skip-last-lines=1")
@@ -270,9 +272,8 @@ def test_remembered_lines_are_never_rows(table, row):
     assert len(table.records()) == 1
 
 
-@pytest.mark.parametrize("totals", [";Summe;3,50", '"";"Gesamt";"3,50"', "Summe;31.01.2026;3,50"])
-def test_totals_are_left_out_on_the_second_day_too(table, totals):
-    content = f"Datum;Name;Betrag\n31.01.2026;a;2,50\n30.01.2026;b;1,00\n{totals}\n"
+def test_totals_are_left_out_on_the_second_day_even_with_a_date(table):
+    content = "Datum;Name;Betrag\n31.01.2026;a;2,50\n30.01.2026;b;1,00\nSumme;31.01.2026;3,50\n"
     table.load(content, "--create", "--skip-last-lines=1")
     table.load(content.replace(";a;", ";c;"))
     assert sorted(record["Name"] for record in table.records()) == ["a", "b", "b", "c"]
@@ -287,6 +288,7 @@ SALES = "region,item,amount\nNorth,tea,5\nNorth,jam,4\n{}\nSouth,tea,1\nSouth,ja
         "Total,,9",
         "Subtotal North,all,9",
         "North Total,,9",
+        "North Total,all,9",
         ",Zwischensumme:,9",
         "Total N,,9",
         "Sum,x,9",
