@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/backup/backup_format.h"
 #include "client/import/derived_label.h"
@@ -13,6 +14,8 @@
 #define MEMBER_NAME "loaded_files"
 
 enum { PAGE_FILES = 5000 };
+/* After a table's first listed file. Older commands end with the upgrade, and each backup repeats the search. */
+enum { SOUGHT_VERSIONS_MAX = 1000 };
 
 static struct destination destination_of(const struct backup_session *s,
                                          const struct json_value *table)
@@ -78,9 +81,12 @@ static int check_complete(struct backup_session *s, const struct json_value *tab
     bool lacks_files = false;
     int err = destination_history(&d);
 
-    if (err == 0 && (err = file_requests_update(&d, &known)) == 0)
-        err = derived_label_find_unlisted(
-            &d, &known, known_files_gaps(&known, client_json_uint(table, "version")), &lacks_files);
+    if (err == 0 && (err = file_requests_update(&d, &known)) == 0 && known.committed > 0) {
+        const uint64_t last =
+            MIN(client_json_uint(table, "version"), known.entries[0].version + SOUGHT_VERSIONS_MAX);
+
+        err = derived_label_find_unlisted(&d, &known, known_files_gaps(&known, last), &lacks_files);
+    }
     known_files_close(&known);
     if (err != 0)
         return tg_fail_with(s->msg, err, &d.msg);

@@ -197,12 +197,11 @@ int destination_visit_instants(struct destination *d, const char *filter, instan
         snprintf(route + len, sizeof route - (size_t)len, "&cursor=%.*s", (int)cursor.len,
                  (const char *)cursor.data);
     }
-    return tg_fail(
-        &d->msg, TG_REFUSED,
-        "nothing was loaded: label %s has committed, and the timeline of table %s is too "
-        "long to compare this input with the earlier loads; give a new --label only if "
-        "the table lacks the rows",
-        d->label, d->table);
+    return tg_fail(&d->msg, TG_REFUSED,
+                   "nothing was loaded: the timeline of table %s is too long to compare this input "
+                   "with the earlier "
+                   "loads; give a new --label only if the table lacks the rows",
+                   d->table);
 }
 
 int destination_visit_labels(struct destination *d, const char *pattern, instant_visitor *visit,
