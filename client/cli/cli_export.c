@@ -165,14 +165,14 @@ static const char *write_statement(struct export_call *call, struct cli_args *ar
         buf_append_str(out, "SHOW EXPORT");
         return NULL;
     }
-    const bool is_database = args->count == (creates ? 3 : 2) && call->connect.db[0] == '\0' &&
-                             strchr(args->items[1], '.') == NULL;
+    const bool is_database = !lists && args->count == (creates ? 3 : 2) &&
+                             call->connect.db[0] == '\0' && strchr(args->items[1], '.') == NULL;
     if (is_database) {
         call->connect.db = args->items[1];
         object = "lake";
     } else if (!cli_take_table(args, 1, &call->connect, &object) ||
                args->count != (creates ? 2 : 1)) {
-        return creates ? "expected DB or DB.TABLE, and a location" : "expected DB or DB.NAME";
+        return creates ? "expected DB or DB.TABLE, and a location" : "expected DB.NAME";
     }
     if (strcmp(verb, "wait") == 0) {
         call->awaited = object;
@@ -277,6 +277,7 @@ int cli_export(int argc, char **argv)
         "  wait DB.NAME              wait until the lake has all commits so far, up to --wait\n"
         "  pause, resume DB.NAME     halt a job, or let it continue\n"
         "  stop DB.NAME              end a job; its files stay\n\n"
+        "Except for list, DB alone stands for DB.lake.\n"
         "create waits up to 30 seconds for the first round, and fails if that round does.\n"
         "For S3, create stores AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN,\n"
         "AWS_REGION and AWS_ENDPOINT_URL in the job, unless s3.access_key or s3.credentials is "

@@ -369,8 +369,7 @@ int op_wait_export(struct op_call *call, struct tg_errmsg *msg)
         err = op_authorize(call, NEED_ANY, call->db, call->table, msg);
         return err != 0 ? err
                         : tg_fail(msg, TG_NOT_FOUND,
-                                  "there is no export named %s; name the export and not its table, "
-                                  "as SHOW EXPORT lists it",
+                                  "there is no export named %s; SHOW EXPORT lists their names",
                                   call->table);
     }
     const struct export_request request = {
