@@ -45,6 +45,25 @@ static void test_size_of_short_frames(void **state)
     }
 }
 
+static void test_gives_up_if_the_first_quarter_does_not_shrink(void **state)
+{
+    static uint8_t text[TEXT_BYTES];
+    struct buf out = BUF_INIT;
+
+    (void)state;
+    for (size_t i = 0; i < TEXT_BYTES / 8; i++)
+        text[i] = (uint8_t)sample_mix(i);
+    assert_int_equal(block_frames_append(slice_of(text, TEXT_BYTES), true, TEXT_BYTES, &out), 0);
+    const size_t len = out.len;
+
+    for (size_t i = 0; i < TEXT_BYTES / 3; i++)
+        text[i] = (uint8_t)sample_mix(i);
+    assert_int_equal(block_frames_append(slice_of(text, TEXT_BYTES), true, TEXT_BYTES, &out),
+                     TG_LIMIT);
+    assert_int_equal(out.len, len);
+    buf_close(&out);
+}
+
 static void assert_row(const struct vector *back, uint32_t at, const struct vector *column,
                        uint32_t row)
 {
@@ -114,6 +133,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_size_of_short_frames),
+        cmocka_unit_test(test_gives_up_if_the_first_quarter_does_not_shrink),
         cmocka_unit_test(test_round_trip_of_both_sizes),
     };
 
