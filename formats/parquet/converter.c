@@ -134,10 +134,8 @@ static void block_service_signals(posix_spawnattr_t *attributes)
 static int spawn(struct converter *c, int data, int control)
 {
     static char *const modes[] = {"read", "write", "merge", "read-many", "write-many"};
-    /* None of ours, which may hold secrets. A thread of jemalloc would be outside the sandbox.
-     * libparquet makes thousands of small allocations for each file, and glibc would cache seven of a size. */
-    static char *const environment[] = {"JE_ARROW_MALLOC_CONF=background_thread:false",
-                                        "GLIBC_TUNABLES=glibc.malloc.tcache_count=2000", NULL};
+    /* None of ours, which may hold secrets. A thread of jemalloc would be outside the sandbox. */
+    static char *const environment[] = {"JE_ARROW_MALLOC_CONF=background_thread:false", NULL};
     const int from[] = {c->options.mode == CONVERTER_READ ? c->options.file : data, data, control};
     char limit[24];
     char *const arguments[] = {"tidegate-parquet", modes[c->options.mode], limit, NULL};

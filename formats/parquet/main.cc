@@ -151,6 +151,19 @@ struct malloc_pool final : arrow::ProxyMemoryPool {
 
 static arrow::MemoryPool *pool;
 
+/* Arrow's own reads each batch into a block from posix_memalign, whose scraps keep the freed blocks apart. */
+struct pooled_stdin final : arrow::io::StdinStream {
+    using StdinStream::Read;
+
+    arrow::Result<std::shared_ptr<arrow::Buffer>> Read(int64_t size) override
+    {
+        ARROW_ASSIGN_OR_RAISE(auto buffer, arrow::AllocateResizableBuffer(size, pool));
+        ARROW_ASSIGN_OR_RAISE(size, Read(size, buffer->mutable_data()));
+        ARROW_RETURN_NOT_OK(buffer->Resize(size, false));
+        return buffer;
+    }
+};
+
 /* ---- The sandbox ---- */
 
 #if defined(__x86_64__)
@@ -830,9 +843,8 @@ int main(int argc, char **argv)
         else if (mode == "write-many")
             status = run_many(write_one);
         else
-            status = (mode == "write" ? run_write
-                                      : run_merge)(std::make_shared<arrow::io::StdinStream>(),
-                                                   std::make_shared<arrow::io::StdoutStream>());
+            status = (mode == "write" ? run_write : run_merge)(
+                std::make_shared<pooled_stdin>(), std::make_shared<arrow::io::StdoutStream>());
     } catch (const std::exception &error) {
         status = Status::Invalid(error.what());
     }

@@ -151,6 +151,16 @@ def test_memory_is_charged_as_it_grows(c):
     assert c.load_ok("t", file(24), PARQUET | {"where": "k = 0"})["NumberLoadedRows"] == 1
 
 
+def test_memory_does_not_grow_with_the_batches(cluster):
+    c = cluster(participant=["memory_bytes=128m"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, v STRING")
+    for _ in range(30):
+        c.load_ok("t", f"1\t{'x' * 1000}\n" * 4000)
+    response = tide.request(c.address(), "GET", "/api/d/t/_scan?format=parquet")
+    assert pq.read_metadata(io.BytesIO(response.body)).num_rows == 120_000
+
+
 def test_small_file_is_queued_unless_its_converter_fits(cluster, programs):
     c = cluster(participant=["loads_memory_bytes=32m"], programs=programs)
     c.sql("CREATE DATABASE d")
