@@ -218,7 +218,7 @@ def test_partitions_that_have_left_their_window_are_kept(cluster, unit):
         clock.set_clock(4 * 366 * 86400)
         node.start(env=clock.env)
     output = backup(c.address(), "restore", folder, "-D", "f")
-    headers = {"columns": "unused,k=now()"}
+    headers = {"columns": "k,k=now()"}
     tide.wait_until(
         "today has a partition", lambda: c.load("t", b"1\n", headers, db="f")["Status"] == "Success"
     )
@@ -800,6 +800,7 @@ def test_conflicts_and_interruptions_of_a_cluster_restore(cluster):
         c.load_ok("t", "1\n", db=db)
     add_users(c)
     source = "'kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 't', 'kafka_partitions' = '0'"
+    source += ", 'kafka_offsets' = 'OFFSET_END'"
     c.sql("CREATE USER gone IDENTIFIED BY 'old'")
     c.sql("GRANT LOAD_PRIV ON d.t TO gone")
     for user, db in ("boss", "e"), ("gone", "d"):

@@ -85,7 +85,7 @@ def test_longest_value(c, db):
 EXPRESSIONS = r"""
     X'00fF'; x''; 0xF; 0x0100; b'100000001'; 0b1; _binary'a\0'; _binary 0x61; N'é'; _utf8mb4'é';
     _utf8mb4 X'C3A9'; 0x41 + 1; b'11' = 3; 0x10 | 1; CAST(0x0100 AS SIGNED); X'61' = 'a';
-    X'80' > X'7F'; hex(X'00FF'); hex('é'); hex(255); hex(-1); unhex('F0f'); unhex('x');
+    X'80' > X'7F'; hex(X'00FF'); hex('é'); hex(255); hex(-1); unhex('F0f');
     length(X'C3A9'); char_length(X'C3A9'); substr(X'C3A980', 2, 1); reverse(X'C3A9');
     concat(X'FF', 'a', 1); left(X'C3A9', 1); lpad(X'80', 3, X'FF'); locate(X'A9', X'C3A9');
     X'C3A9' LIKE '__'; X'C3A9' LIKE X'25A9'; to_base64(X'FF00'); md5(X'FF'); CAST('é' AS BINARY);

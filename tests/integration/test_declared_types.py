@@ -548,7 +548,7 @@ def test_the_current_time_in_a_second_pass(cluster):
     with connect(c.coordinators[0], database="d", autocommit=True) as db:
         writes = "INSERT @ (k) VALUES (2); INSERT @ VALUES (3, 0, DEFAULT); UPDATE @ SET n = 2"
         for zone in "+00:00", "Europe/Berlin":
-            run(db, f"SET time_zone = '{zone}'; {writes.replace('@', 't')}")
+            run(db, f"DELETE FROM t; SET time_zone = '{zone}'; {writes.replace('@', 't')}")
             refuse(db, "repeats", f"{writes.replace('@', 'b')}; INSERT b VALUES (4, 0, now())")
         refuse(db, "repeats", "INSERT s (k) VALUES (1); INSERT s VALUES (1, DEFAULT)")
         run(db, "INSERT s VALUES (1, '2037-10-25 01:00:00')")

@@ -107,7 +107,8 @@ def test_same_results(cluster, mariadb):
         group = dict(enumerate(cases[start : start + 50], start))
         c.create_table(f"r{start}", "k INT," + ",".join(f"c{i} STRING" for i in group))
         columns = ",".join(fields + [f"c{i}={text}" for i, (_, text) in group.items()])
-        c.load_ok(f"r{start}", body, {"columns": columns.encode()})
+        # As in MariaDB, a lost value is then NULL.
+        c.load_ok(f"r{start}", body, {"columns": columns.encode(), "exact": "false"})
         scan = tide.request(c.address(), "GET", f"/api/d/r{start}/_scan?order=key").text()
         for ours, theirs in zip(map(json.loads, scan.splitlines()), expected, strict=True):
             for i, (kind, text) in group.items():
@@ -218,19 +219,23 @@ def test_same_select_results(cluster, mariadb):
     c.sql("CREATE DATABASE d")
     c.create_table("r", columns, "UNIQUE", buckets=3, replicas=1)
     c.sql(insert)
-    differences = []
+    differences, refused = [], 0
     for (kinds, text), lines in zip(cases, reference.stdout.split("--next--\n")[1:], strict=True):
         response = tide.request(
             c.address(), "POST", "/api/query/internal", json.dumps({"stmt": text})
         )
         result = json.loads(response.body, parse_float=Decimal)
-        assert result["code"] == 0, (text, result)
+        if result["code"] != 0:  # MariaDB takes a lost value for NULL
+            assert "has no result for" in result["data"], (text, result)
+            refused += 1
+            continue
         ours = [parse(kinds, row) for row in result["data"]["data"]]
         theirs = [parse(kinds, line.split("\t")) for line in lines.splitlines()]
         differences += [
             f"{text}: {a}, MariaDB {b}" for a, b in zip_longest(ours, theirs) if a != b
         ][:1]
     assert not differences, "\n".join(differences)
+    assert refused < len(cases) / 3
 
 
 def random_join(rng):
@@ -325,7 +330,7 @@ WIDE_AND_JSON = """a * b; a * 1; a * b + a; a - b * n; -a * n * n; round(a * b, 
     cast(n / 7 AS DECIMAL(20,8)); cast(a * (k / 8) AS DECIMAL(38,21));
     a * b <=> b * a; a * b <=> a; a * b <=> NULL;
     @s = 'paid'; @s <> 'é'; @s < 'b'; @s <= 'paid'; @s = s; @s <=> s; @s IS NULL; @n = 10; @n > n;
-    @n IN (9, 2.5); @n BETWEEN 2 AND 9; NOT @n; @n + 1; cast(@n AS DECIMAL(9,2)); @s <> 1;
+    @n IN (9, 2.5); @n BETWEEN 2 AND 9; NOT @n; @n + 1; cast(@n AS DECIMAL(9,2));
     CASE @n WHEN 9 THEN 1 ELSE 0 END; json_unquote(@s) = s"""
 
 

@@ -434,6 +434,7 @@ def test_declared_types_are_those_of_mariadb(db, mariadb):
         for first in "DROP DATABASE IF EXISTS d", "CREATE DATABASE d", "USE d":
             query(source, first)
         for server in db, source:
+            query(server, "SET unique_checks = 0, foreign_key_checks = 0")
             query(server, statement)
         assert declared_types(db, "t") == declared_types(source, "t")
         query(source, "DROP DATABASE d")

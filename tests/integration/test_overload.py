@@ -81,6 +81,18 @@ def test_empty_loads_pass_a_full_queue(cluster):
         assert {tide.read_response(sock).json()["Status"] for sock in empty} == {"Success"}
 
 
+def enqueue(node, address, headers, body):
+    """Returns once the load is queued, because a closed socket has no owner who could log in."""
+    before = node.metric("tidegate_loads_queued_total")
+    sock = tide.send(address, "PUT", PATH, headers, body)
+    tide.wait_until(
+        "the load is queued",
+        lambda: node.metric("tidegate_loads_queued_total") > before,
+        every=0.005,
+    )
+    return sock
+
+
 def wait_dropped(node, label, headers):
     """Newer loads keep the load in the queue, since even a hung node admits one now and then."""
     with contextlib.ExitStack() as stack:
@@ -100,10 +112,10 @@ def test_queue_tells_closed_from_half_closed(cluster, is_relayed):
     length = {"Content-Length": len(BODY)}
     with stalled(c, length, BODY) as node:
         address = c.address() if is_relayed else node.http
-        waiting = tide.send(address, "PUT", PATH, length, BODY)
+        waiting = enqueue(node, address, length, BODY)
         waiting.shutdown(socket.SHUT_WR)
-        tide.send(address, "PUT", PATH, {**length, "label": "whole"}, BODY).close()
-        tide.send(node.http, "PUT", PATH, {**length, "label": "part"}, b"1").close()
+        enqueue(node, address, {**length, "label": "whole"}, BODY).close()
+        enqueue(node, node.http, {**length, "label": "part"}, b"1").close()
         wait_dropped(node, "whole", length)
         wait_dropped(node, "part", length)
     with waiting:
