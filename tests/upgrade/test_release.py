@@ -524,7 +524,9 @@ def test_files_of_the_previous_command_enter_the_list(release, cluster, tmp_path
         tide.run(Path(release, "tidegate"), "load", "d.t", *names, "--create")
     upgrade_at_once(c)
     assert "1 loaded, 3 known" in tide.run("tidegate", "load", "d.t", inbox)
-    assert "0 loaded, 4 known" in tide.run("tidegate", "load", "d.t", inbox, "--where=day >= 0")
+    # Only the flags of the new command's own load are known.
+    output = tide.run("tidegate", "load", "d.t", inbox, "--where=day >= 0", status=1)
+    assert "0 loaded, 3 known, 0 waiting, 1 rejected: day3.csv" in output
     assert tide.run("tidegate", "files", "d.t").count("imported") == 3 and len(c.scan("t")) == 4
 
 
