@@ -16,8 +16,6 @@ static void test_broker_load_commits_once_all_tasks_are_done(void **state)
     complete(tasks[1], 0, 0);
     expect("SHOW LOAD", "l,LOADING,71%");
     expect("SHOW LOAD", "ChangedValues:4");
-    assert_int_equal(finish_txn(COMMAND_TXN_COMMIT, tasks[0]->order.txn), TG_TXN_STATE);
-    assert_int_equal(finish_txn(COMMAND_TXN_PRECOMMIT, tasks[0]->order.txn), TG_TXN_STATE);
     complete(tasks[2], 0, 0);
     assert_int_equal(versions(), 1);
     expect("SHOW LOAD", "l,LOADING,100%"); /* not visible yet */
@@ -25,6 +23,20 @@ static void test_broker_load_commits_once_all_tasks_are_done(void **state)
     expect("SHOW LOAD", "ChangedValues:6");
     expect("CANCEL LOAD WHERE LABEL = 'l'", "no uncompleted job");
     expect(LOAD, "has already been used");
+}
+
+/* The second task has not joined, so no running load protects the transaction. */
+static void test_client_cannot_commit_a_part(void **state)
+{
+    (void)state;
+    sql(LOAD);
+    list(2);
+    struct call *first = join(take(TASK_LOAD));
+    complete(first, 0, 0);
+    assert_int_equal(finish_txn(COMMAND_TXN_COMMIT, first->order.txn), TG_TXN_STATE);
+    assert_int_equal(finish_txn(COMMAND_TXN_PRECOMMIT, first->order.txn), TG_TXN_STATE);
+    complete(join(take(TASK_LOAD)), 0, 0);
+    assert_int_equal(versions(), 1);
 }
 
 static unsigned count_started_tasks(void)
@@ -248,6 +260,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_broker_load_commits_once_all_tasks_are_done, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_client_cannot_commit_a_part, setup, teardown),
         cmocka_unit_test_setup_teardown(test_tasks_join_in_the_order_of_the_listing, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_late_task_cannot_change_the_order, setup, teardown),
