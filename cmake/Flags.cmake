@@ -35,6 +35,8 @@ target_include_directories(tidegate_flags INTERFACE "${CMAKE_SOURCE_DIR}")
 target_compile_definitions(tidegate_flags INTERFACE _GNU_SOURCE
                            TIDEGATE_VERSION="${PROJECT_VERSION}")
 target_compile_options(tidegate_flags INTERFACE -Wall -Wextra -Wshadow -Wconversion)
+# Integer constants are enumerators, and clang would warn about each one beside a double.
+target_compile_options(tidegate_flags INTERFACE $<$<C_COMPILER_ID:Clang>:-Wno-enum-float-conversion>)
 if(TIDEGATE_WERROR)
   target_compile_options(tidegate_flags INTERFACE -Werror)
 endif()

@@ -793,7 +793,7 @@ void load_options_set_exactness(struct load_options *options, const struct schem
                                             .has_unknown_fields = o->chooses_unknown_fields,
                                             .ignores_unknown_fields = o->ignore_unknown_fields};
 
-    o->exact = schema_write_exactness(schema, choice, feature_level);
+    o->exact = (uint8_t)schema_write_exactness(schema, choice, feature_level);
     o->ignore_unknown_fields = schema_write_ignores_fields(schema, choice);
     o->is_table_exact = schema->exact != EXACT_OFF;
     if (o->is_table_exact && o->overridden_markers[0] == '\0')

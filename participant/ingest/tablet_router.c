@@ -109,7 +109,7 @@ static int open_writer(const struct tablet_router *r, tablet_id tablet,
     writer->meta.schema_id = r->plan->schema.id;
     writer->meta.load_no = r->plan->load_no;
     writer->meta.unless_after = r->unless_after;
-    writer->meta.compression = choose_compression(r->plan);
+    writer->meta.compression = (uint8_t)choose_compression(r->plan);
     /* Rules make reads and flushes look up the previous image of each key. */
     if (r->unless_after != 0 && writer->meta.rules.len == 0)
         buf_append_u8(&writer->meta.rules, RULE_REPLACE);

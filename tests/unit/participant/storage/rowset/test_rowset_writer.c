@@ -210,7 +210,7 @@ static void test_overlapping_segments_get_small_blocks(void **state)
 static bool ends_with_short_frames(enum compression compression, bool is_prose)
 {
     enum { BLOCKS = 10, ROWS = 1024, WORDS = 5, WORD_BYTES = 8 };
-    struct schema schema = {.key_model = KEY_DUPLICATE, .compression = compression};
+    struct schema schema = {.key_model = KEY_DUPLICATE, .compression = (uint8_t)compression};
     struct block_encoder *encoder = block_encoder_open();
     struct rowset_writer writer;
     struct buf out = BUF_INIT;
