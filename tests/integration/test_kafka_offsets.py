@@ -89,7 +89,7 @@ def test_failed_first_load_is_not_skipped(c, table):
     tide.assert_load_failed(task.send(100, 109, [None] * 10), "")
     task.refused(105, 109, "the first load of its task failed")  # the retry has only the last poll
     task.refused(110, 119)
-    Task(c, table).refused(110, 119)
+    Task(c, table).refused(110, 119, "its first offset is unknown")  # 109 would lose nine rows
     Task(c, table).load(100, 119)
     assert offsets(c, table) == list(range(100, 120))
 

@@ -65,9 +65,9 @@ static bool continues_precommit(const struct state *state, const struct txn *txn
 static int check_span(const struct state *state, const struct txn *txn,
                       const struct kafka_span *span, bool commits, struct tg_errmsg *msg)
 {
+    const struct kafka_offsets *offsets = offsets_of(state, table_of(state, txn));
     uint64_t missing = 0;
-    const enum kafka_verdict verdict =
-        kafka_offsets_judge(offsets_of(state, table_of(state, txn)), span, &missing);
+    const enum kafka_verdict verdict = kafka_offsets_judge(offsets, span, &missing);
 
     if (verdict == KAFKA_CONTINUES || (!commits && continues_precommit(state, txn, span)))
         return 0;
@@ -75,10 +75,14 @@ static int check_span(const struct state *state, const struct txn *txn,
     if (verdict == KAFKA_FOLLOWS_FAILURE && txn->state == TXN_PRECOMMITTED)
         return 0;
     if (verdict == KAFKA_FOLLOWS_FAILURE)
+        return tg_fail(
+            msg, TG_INVALID,
+            "the load may skip Kafka offsets, because the first load of its task failed; " REMEDY);
+    /* An operator would resume at an offset that the message names. */
+    if (!kafka_offsets_is_exact(offsets, span))
         return tg_fail(msg, TG_INVALID,
-                       "the load may skip Kafka offsets before %" PRIu64
-                       ", because the first load of its task failed; " REMEDY,
-                       span->first);
+                       "the load skips Kafka offsets: an earlier load failed, and its first offset "
+                       "is unknown; " REMEDY);
     return tg_fail(msg, TG_INVALID,
                    "the load skips Kafka offsets: its rows reach back from offset %" PRIu64
                    " to %" PRIu64 ", but offset %" PRIu64 " is not committed; " REMEDY,

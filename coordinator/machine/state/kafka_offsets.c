@@ -52,6 +52,13 @@ enum kafka_verdict kafka_offsets_judge(const struct kafka_offsets *offsets,
     return position->follows_failure ? KAFKA_FOLLOWS_FAILURE : KAFKA_CONTINUES;
 }
 
+bool kafka_offsets_is_exact(const struct kafka_offsets *offsets, const struct kafka_span *span)
+{
+    const struct kafka_position *position = find(offsets, span->prefix_hash);
+
+    return position != NULL && position->has_finished_load;
+}
+
 /* Returns a new entry, or at the limit the one that has been idle for longest. */
 static struct kafka_position *make_room(struct kafka_offsets *offsets)
 {

@@ -56,6 +56,9 @@ enum kafka_verdict {
 enum kafka_verdict kafka_offsets_judge(const struct kafka_offsets *offsets,
                                        const struct kafka_span *span, uint64_t *missing);
 
+/* Whether the `missing` of that span is the first offset that the table lacks, and not just one of them. */
+bool kafka_offsets_is_exact(const struct kafka_offsets *offsets, const struct kafka_span *span);
+
 /* ---- Modification, for coordinator/machine/apply ---- */
 
 /* A load has begun. Its number of rows does not matter. */
