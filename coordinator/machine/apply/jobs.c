@@ -397,7 +397,8 @@ int apply_load_job_alter(struct state *state, const struct command_job *command,
         return fail_stale(&result->msg);
     if (job->state != JOB_PAUSED)
         return tg_fail(&result->msg, TG_INVALID, "Only supports modification of PAUSED jobs%s",
-                       job->kind == EXPORT_JOB ? "; run PAUSE EXPORT first" : "");
+                       job->kind == EXPORT_JOB ? "; run PAUSE EXPORT first"
+                                               : "; run PAUSE ROUTINE LOAD first");
     if (export_check_excluded(state, &command->job, job, &result->msg) != 0)
         return TG_INVALID;
     if (kept_check_exclude(state, job, &command->job, &result->msg) != 0)

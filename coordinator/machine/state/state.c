@@ -236,7 +236,8 @@ int state_require_level(const struct state *state, uint32_t level, const char *w
         return 0;
     return tg_fail(msg, TG_UNSUPPORTED,
                    "%s needs feature level %u, but the cluster is at level %u; upgrade all nodes, "
-                   "and remove hold_feature_level from the coordinators",
+                   "prepare the writers as the upgrade guide says, and remove hold_feature_level "
+                   "from the coordinators",
                    what, level, state->feature_level);
 }
 
