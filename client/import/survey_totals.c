@@ -7,7 +7,7 @@
 
 enum { NUMBER_BYTES = 48 };
 
-/* How a row relates to those above it. */
+/* How a row relates to a group of other rows. */
 struct comparison {
     uint32_t rows;
     bool has_gap;          /* it leaves a field empty that they all have */
@@ -64,19 +64,25 @@ static uint64_t hash_gaps(const struct survey *s, const struct row *row)
     return hash;
 }
 
-/* Compares the row with those from `from` up to it. */
-static struct comparison compare(const struct survey *s, size_t from, const struct row *last)
+static enum totals_label find_label(const struct survey *s, const struct row *row)
 {
-    const struct csv_format *format = last->cursor.format;
-    const uint32_t label = find_label_field(s, last);
-    const struct slice label_text = raw_field(s, last, label);
+    return csv_extras_find_label(field_text(s, row->cursor.format, row, find_label_field(s, row)));
+}
+
+/* Compares `judged` with the rows that begin from `from` and before `to`. */
+static struct comparison compare(const struct survey *s, size_t from, size_t to,
+                                 const struct row *judged)
+{
+    const struct csv_format *format = judged->cursor.format;
+    const uint32_t label = find_label_field(s, judged);
+    const struct slice label_text = raw_field(s, judged, label);
     double sums[COLUMNS_MAX] = {0}, number;
     uint32_t terms[COLUMNS_MAX] = {0}, texts[COLUMNS_MAX] = {0};
     struct comparison c = {0};
     struct row row;
 
-    for (start_rows(s, format, from, &row);
-         next_row(s, &row) && row.cursor.begins[0] < last->cursor.begins[0]; c.rows++) {
+    for (start_rows(s, format, from, &row); next_row(s, &row) && row.cursor.begins[0] < to;
+         c.rows++) {
         for (uint32_t i = 0; i < row.count; i++) {
             const struct slice text = field_text(s, format, &row, i);
 
@@ -91,8 +97,8 @@ static struct comparison compare(const struct survey *s, size_t from, const stru
         }
     }
     c.lacks_first = texts[0] < c.rows;
-    for (uint32_t i = 0; c.rows > 0 && i < last->count; i++) {
-        const struct slice text = field_text(s, format, last, i);
+    for (uint32_t i = 0; c.rows > 0 && i < judged->count; i++) {
+        const struct slice text = field_text(s, format, judged, i);
 
         c.has_gap |= text.len == 0 && texts[i] == c.rows;
         if (terms[i] == 0 || !read_number(text, &number))
@@ -124,27 +130,52 @@ bool survey_totals_may_be_label(const struct csv_format *format, struct slice li
 
 /* Once a file has a row of subtotals, less evidence is enough for the others. */
 static bool is_subtotal(const struct survey_totals *t, const struct survey *s,
-                        const struct row *row, enum totals_label label)
+                        const struct row *row, enum totals_label label, struct comparison c,
+                        bool is_group_cut)
 {
-    const struct comparison c = compare(s, t->group_at, row);
     const bool is_clear = label == TOTALS_LABEL || c.names_group;
     const bool is_sum = c.adds_up || (c.repeats_only_row && (c.has_gap || c.names_group));
 
     if (is_clear ? c.has_gap || is_sum || t->has_subtotal : c.has_gap && is_sum)
         return true;
-    return t->has_subtotal && t->is_group_cut && hash_gaps(s, row) == t->gaps &&
+    return t->has_subtotal && is_group_cut && hash_gaps(s, row) == t->gaps &&
            (t->gaps != 0 || c.rows == 0);
+}
+
+/* Whether the row has the totals of those below it, up to the next label. */
+static bool heads_group(const struct survey_totals *t, const struct survey *s,
+                        const struct row *row, enum totals_label label)
+{
+    const size_t from = row->cursor.row.next;
+    size_t to = SIZE_MAX;
+    struct row next;
+
+    for (start_rows(s, row->cursor.format, from, &next); to == SIZE_MAX && next_row(s, &next);)
+        if (find_label(s, &next) != TOTALS_NO_LABEL)
+            to = next.cursor.begins[0];
+    const bool is_cut = to == SIZE_MAX && !s->ended;
+    struct comparison c = compare(s, from, to, row);
+
+    /* The first row of a file has a whole window below it, though not all that it adds up. */
+    c.adds_up |= is_cut && !t->has_label && c.exceeds_sum;
+    return is_subtotal(t, s, row, label, c, is_cut);
 }
 
 bool survey_totals_add_row(struct survey_totals *totals, struct survey *s, const struct row *row)
 {
-    const enum totals_label label =
-        csv_extras_find_label(field_text(s, row->cursor.format, row, find_label_field(s, row)));
+    const enum totals_label label = find_label(s, row);
 
     if (label == TOTALS_NO_LABEL)
         return false;
-    const bool is_found = has_digit(row_text(s, row)) && is_subtotal(totals, s, row, label);
+    const struct comparison above = compare(s, totals->group_at, row->cursor.begins[0], row);
+    const bool is_first_row = !totals->has_label && !totals->is_group_cut && above.rows == 0;
+    const bool is_found =
+        has_digit(row_text(s, row)) &&
+        (is_subtotal(totals, s, row, label, above, totals->is_group_cut) ||
+         ((is_first_row || totals->come_first) && heads_group(totals, s, row, label)));
 
+    totals->come_first |= is_first_row && is_found;
+    totals->has_label = true;
     s->needs_rest = true;
     totals->group_at = row->cursor.row.next;
     totals->is_group_cut = false;
@@ -169,7 +200,7 @@ bool survey_totals_is_footer(const struct survey *s, const struct row *row, size
         return true;
     if (!may_be_name && (field == 0 || !is_whole))
         return false;
-    const struct comparison c = compare(s, from, row);
+    const struct comparison c = compare(s, from, row->cursor.begins[0], row);
 
     if (may_be_name)
         return is_whole ? c.nearly_adds_up : c.exceeds_sum;

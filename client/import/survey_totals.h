@@ -3,7 +3,7 @@
  *
  * A label alone proves little: statistics have a category "Total", and a company is called "Total Energies".
  * So a row is compared with its group, the rows between it and the previous label. Totals leave out what
- * those rows have, or add them up. */
+ * those rows have, or add them up. If a file begins with totals, the rows up to the next label count too. */
 #ifndef TG_CLIENT_IMPORT_SURVEY_TOTALS_H
 #define TG_CLIENT_IMPORT_SURVEY_TOTALS_H
 
@@ -13,8 +13,10 @@
 struct survey_totals {
     size_t group_at;   /* where the current group begins in the window */
     bool is_group_cut; /* it began in an earlier window */
+    bool has_label;
     bool has_subtotal;
-    uint64_t gaps; /* a hash of which fields the latest row of subtotals leaves empty */
+    bool come_first; /* the first row had the totals of those below it */
+    uint64_t gaps;   /* a hash of which fields the latest row of subtotals leaves empty */
 };
 
 /* Whether a physical line has a label in its first field that is not empty. */

@@ -306,6 +306,30 @@ def test_subtotals_are_refused_until_a_flag_decides(table, row):
     assert len(table.records()) == 9
 
 
+@pytest.mark.parametrize(
+    "content",
+    [
+        "Grand total,,12\nNorth,tea,5\nNorth,jam,4\nSouth,tea,3\n",
+        "Total,all,12\nNorth,tea,5\nNorth,jam,4\nSouth,tea,3\n",
+        "Total N,,9\nNorth,tea,5\nNorth,jam,4\nTotal S,,3\nSouth,tea,1\nSouth,jam,2\n",
+        "Total,all,3000\n" + f"North,{'x' * 500},1\n" * 3000,
+    ],
+    ids=["gap", "sum", "groups", "long"],
+)
+def test_totals_above_their_rows_are_refused_until_a_flag_decides(table, content):
+    rows = [line for line in content.splitlines() if line.startswith(("North", "South"))]
+    content = "region,item,amount\n" + content
+    table.refuse(content, "line 2, ", "--create")
+    table.load(content, "--create", "--subtotals=skip")
+    assert len(table.records()) == len(rows)
+
+
+@pytest.mark.parametrize("row", ["Total Energies,oil,9", "Total Energies,,7", "Total,tea,7"])
+def test_a_first_name_like_a_label_is_a_row(table, row):
+    table.load(f"region,item,amount\n{row}\nNorth,tea,5\nNorth,jam,4\n", "--create")
+    assert len(table.records()) == 3
+
+
 def test_subtotals_of_long_groups_are_left_out(table):
     group = "".join(f"{'x' * 500},{n},1\n" for n in range(2500))
     content = f"name,id,n\na,1,1\nb,2,2\nTotal A,,3\n{group}Total B,,2500\nc,3,3\n"
