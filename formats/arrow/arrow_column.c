@@ -460,15 +460,18 @@ static tile_converter *choose(const struct arrow_type *from, struct column_type 
     }
 }
 
-/* Zeroes the values whose flag is set. Eight rows without a NULL take one test. */
+/* Zeroes the values whose flag is 1. Scattered NULLs would make a test of each row mispredict, so this
+ * visits only the set bits of eight flags at a time. */
 static void zero_nulls(uint8_t *values, size_t width, const uint8_t *nulls, uint32_t rows)
 {
-    for (uint32_t i = 0; i < rows; i++) {
-        if (i % 8 == 0 && rows - i >= 8 && load_u64le(nulls + i) == 0)
-            i += 7;
-        else if (nulls[i] != 0)
+    uint32_t i = 0;
+
+    for (; rows - i >= 8; i += 8)
+        for (uint64_t flags = load_u64le(nulls + i); flags != 0; flags &= flags - 1)
+            memset(values + (i + (uint32_t)__builtin_ctzll(flags) / 8) * width, 0, width);
+    for (; i < rows; i++)
+        if (nulls[i] != 0)
             memset(values + i * width, 0, width);
-    }
 }
 
 /* Writes one byte for each bit from `first` on: 1 where the bit is `wanted`. */

@@ -300,6 +300,9 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
 
     for (uint32_t r = 0; r < rows; r++) {
         const uint8_t found = c->bad[r];
+
+        if (found == 0 && target->nullable)
+            continue;
         const uint8_t bad = found == CONVERT_BAD_ROUNDED || found == BAD_LOSS ||
                                     found == BAD_MARKER || found == BAD_MEMBERS
                                 ? 0
@@ -678,7 +681,9 @@ static int convert_values(struct row_converter *c, const struct field_rows *rows
     if (copied != NULL) {
         TG_CHECK(type_equal(copied->type, column->type));
         int err = vector_append_range(column, copied, 0, rows->rows);
-        return err != 0 ? err : column->has_nulls && filter_column(c, rows->rows, index);
+        const bool has_forbidden_nulls = column->has_nulls && !target->nullable;
+
+        return err != 0 ? err : has_forbidden_nulls && filter_column(c, rows->rows, index);
     }
     uint64_t flags =
         convert_field(c, rows, (uint32_t)target->field, is_exact(target), target, column);

@@ -341,6 +341,13 @@ static int reserve(struct tablet_router *r, uint32_t rows)
     return TG_NOMEM;
 }
 
+/* RANDOM changes buckets once per segment, so that a small load writes one tablet. Multiples of
+ * the golden ratio are spread evenly (Knuth, TAOCP 6.4). `row` counts from the start of the load. */
+static uint64_t random_hash(const struct tablet_router *r, uint64_t row)
+{
+    return (r->plan->rowset + row / KNOB(MEMTABLE_ROWS_MAX)) * UINT64_C(0x9E3779B97F4A7C15);
+}
+
 static void hash_rows(struct tablet_router *r, const struct row_batch *batch)
 {
     for (uint32_t i = 0; i < r->plan->distribution_count; i++)
@@ -349,12 +356,26 @@ static void hash_rows(struct tablet_router *r, const struct row_batch *batch)
         row_key_hash(r->distribution, r->plan->distribution_count, 0, batch->rows, r->hashes);
         return;
     }
-    /* RANDOM changes buckets once per segment, so that a small load writes one tablet. Multiples of
-     * the golden ratio are spread evenly (Knuth, TAOCP 6.4). */
     for (uint32_t i = 0; i < batch->count; i++)
-        r->hashes[batch->selected != NULL ? batch->selected[i] : i] =
-            (r->plan->rowset + (r->rows + i) / KNOB(MEMTABLE_ROWS_MAX)) *
-            UINT64_C(0x9E3779B97F4A7C15);
+        r->hashes[batch->selected != NULL ? batch->selected[i] : i] = random_hash(r, r->rows + i);
+}
+
+/* Whether all rows of the batch are known to go to one bucket, so that they need no sorting. */
+static bool find_sole_bucket(const struct tablet_router *r, const struct row_batch *batch,
+                             const uint32_t *partitions, uint32_t *bucket)
+{
+    const struct partition *partition = r->plan->partitions.list;
+    const uint64_t hash = random_hash(r, r->rows);
+
+    *bucket = 0;
+    if (r->plan->tablet_count == 1)
+        return true;
+    /* The first batch may be held back, and later ones must not overtake staged rows. */
+    if (r->plan->distribution_count > 0 || partitions != NULL || r->rows == 0 ||
+        r->staged.rows > 0 || hash != random_hash(r, r->rows + batch->count - 1))
+        return false;
+    *bucket = partition->first_tablet + row_key_bucket(hash, partition->bucket_count);
+    return true;
 }
 
 /* Sorts the selected rows by bucket: bucket b's are order[starts[b] .. starts[b + 1]). */
@@ -715,8 +736,10 @@ static int add(struct tablet_router *r, const struct row_batch *batch, const uin
     if (err != 0 || batch->count == 0)
         return err;
     follow_plan(r);
-    if (r->plan->tablet_count == 1) {
-        err = append(r, 0, batch->columns, batch->selected, batch->count);
+    uint32_t bucket;
+
+    if (find_sole_bucket(r, batch, partitions, &bucket)) {
+        err = append(r, bucket, batch->columns, batch->selected, batch->count);
     } else {
         sort_by_bucket(r, batch, partitions);
         err = r->rows == 0 && fits_first(r, batch)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The router's estimate of the memory that it needs to finish. */
+/* The router's estimate of the memory that it needs to finish, and its buckets for RANDOM. */
 #include "participant/ingest/tablet_router.h"
 
 #include <setjmp.h>
@@ -88,10 +88,66 @@ static void test_headroom_covers_a_flush_that_waits_for_a_helper(void **state)
     fake_load_world_close(&world);
 }
 
+static int hash_content(void *ctx, uint32_t bucket, uint64_t offset, struct slice content)
+{
+    ((uint64_t *)ctx)[bucket] += checksum64(content.data, content.len) ^ offset;
+    return 0;
+}
+
+/* With a partition for each row, the router sorts every batch. Without, most batches skip that. */
+static void test_random_buckets_are_those_of_sorted_batches(void **state)
+{
+    enum { BUCKETS = 4, BATCHES = 300 };
+    static struct fake_load_world world;
+    static const uint32_t first_partition[BATCH_ROWS], selected[] = {7, 500, 999};
+    uint64_t contents[2][BUCKETS] = {0};
+    struct msg_txn_begin_reply plan;
+    struct vector columns[2];
+
+    (void)state;
+    fake_load_world_init(&world, KEY_DUPLICATE, 1, "k INT, v INT", BUCKETS);
+    msg_txn_begin_reply_init(&plan);
+    fake_load_world_plan(&world, &plan);
+    plan.distribution_count = 0;
+    vector_init(&columns[0], plan.schema.columns[0].type);
+    vector_init(&columns[1], plan.schema.columns[1].type);
+    for (int is_sorted = 0; is_sorted < 2; is_sorted++) {
+        struct tablet_router router;
+
+        tablet_router_init(&router, &plan, hash_content, contents[is_sorted]);
+        for (int32_t number = 0; number < BATCHES; number++) {
+            const struct row_batch batch = {.columns = columns,
+                                            .column_count = 2,
+                                            .rows = BATCH_ROWS,
+                                            .selected = number % 5 == 4 ? selected : NULL,
+                                            .count = number % 5 == 4 ? 3 : BATCH_ROWS};
+
+            vector_clear(&columns[0]);
+            vector_clear(&columns[1]);
+            for (int32_t key = 0; key < BATCH_ROWS; key++) {
+                assert_int_equal(vector_append_fixed(&columns[0], &key), 0);
+                assert_int_equal(vector_append_fixed(&columns[1], &number), 0);
+            }
+            assert_int_equal(tablet_router_add(&router, &batch, is_sorted ? first_partition : NULL,
+                                               MEMTABLES_BYTES),
+                             0);
+        }
+        assert_int_equal(tablet_router_finish(&router), 0);
+        assert_true(router.touched_count > 1);
+        tablet_router_close(&router);
+    }
+    assert_memory_equal(contents[0], contents[1], sizeof contents[0]);
+    vector_close(&columns[0]);
+    vector_close(&columns[1]);
+    msg_txn_begin_reply_close(&plan);
+    fake_load_world_close(&world);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_headroom_covers_a_flush_that_waits_for_a_helper),
+        cmocka_unit_test(test_random_buckets_are_those_of_sorted_batches),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
