@@ -53,12 +53,13 @@ add_custom_command(
   COMMAND ${CMAKE_C_COMPILER_LAUNCHER} "${CMAKE_CXX_COMPILER}" ${converter_flags} ${cxxflags}
           -I. ${parquet_CFLAGS} -c formats/parquet/main.cc -o "${object}"
   DEPENDS formats/parquet/main.cc formats/parquet/protocol.h common/base/crash.h
-          common/base/version.h ${parquet_private}
+          common/base/version.h formats/parquet/snappy_block.h ${parquet_private}
   WORKING_DIRECTORY "${CMAKE_SOURCE_DIR}" COMMENT "Building tidegate-parquet" VERBATIM)
 
-# The crash handler and what it calls, compiled again without sanitizers or coverage.
+# Its parts in C, compiled again without sanitizers or coverage.
 add_library(converter_base STATIC common/base/crash.c common/base/log_line.c
-                                  common/base/terminal_char.c common/base/time_text.c common/base/utf8.c)
+                                  common/base/terminal_char.c common/base/time_text.c common/base/utf8.c
+                                  formats/parquet/snappy_block.c)
 set_target_properties(converter_base PROPERTIES COMPILE_OPTIONS -ffunction-sections)
 target_link_libraries(converter_base PRIVATE tidegate_flags tg_version)
 add_custom_command(

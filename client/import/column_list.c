@@ -274,12 +274,14 @@ bool column_list_find_roles(const struct column_list *list, const struct table_l
            !may_need_fraction(list, sorted, key);
 }
 
-bool column_list_needs_more_values(const struct column_list *list, uint32_t column)
+bool column_list_needs_more_values(const struct column_list *list, uint32_t column,
+                                   bool leaves_out_empty)
 {
     const struct column_type type = list->types[column].declared;
 
     for (uint32_t i = 0; i < column; i++)
-        if (list->types[i].values > 0 && type_can_be_key(list->types[i].declared))
+        if ((!leaves_out_empty || list->types[i].values > 0) && list->types[i].declared.kind != 0 &&
+            type_can_be_key(list->types[i].declared))
             return false; /* sort_column ends there */
     return type.scale == 0 && may_need_fraction(list, column, type);
 }

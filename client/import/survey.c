@@ -103,6 +103,8 @@ int survey_read(struct survey *s)
             return err;
         s->text.len += n;
         s->ended = n == 0;
+        if (s->is_arrow) /* its first messages are often enough, and a converter may be slow */
+            break;
     }
     if (s->checks_utf8 && survey_check_utf8(s) != 0)
         return TG_INVALID;

@@ -115,7 +115,7 @@ static bool needs_count(const struct survey *s, int column)
     return (s->options->evolves && guess->values == 0) ||
            (s->table->inferred && column_list_lacks_types(s->table)) ||
            (s->table->inferred && !s->options->has_key &&
-            column_list_needs_more_values(s->table, (uint32_t)column));
+            column_list_needs_more_values(s->table, (uint32_t)column, s->options->evolves));
 }
 
 static bool needs_batches(const struct survey *s, const bool *needs_values)
@@ -248,8 +248,7 @@ int survey_parquet(struct survey *s)
     s->source = parquet_source_stream(parquet);
     s->ended = false;
     buf_init(&s->text);
-    if ((err = survey_read(s)) == 0)
-        err = read_schema(s);
+    err = read_schema(s);
     s->source = replay.rest;
     parquet_source_close(parquet);
     buf_close(&replay.window);

@@ -48,6 +48,7 @@ struct converter {
     size_t reason_len;
     char reason[CRASH_REPORT_BYTES]; /* its standard error, as one line of printable ASCII */
     uint64_t input_bytes;
+    bool has_input; /* converter_read() was called */
     uint64_t user;
     struct converter *prev, *next; /* in `slots` */
 };
@@ -82,7 +83,8 @@ static bool try_slot(struct converter *c)
             total++;
             held += other->user == c->user;
         }
-    const bool fits = fair_share_available(CONVERTERS_MAX, total, held) > 0;
+    const bool fits =
+        c->options.is_early ? total == 0 : fair_share_available(CONVERTERS_MAX, total, held) > 0;
     if (fits)
         DL_APPEND(slots, c);
     pthread_mutex_unlock(&slots_lock);
@@ -96,6 +98,8 @@ static int take_slot(struct converter *c, struct tg_errmsg *msg)
             return TG_CANCELED;
         if (try_slot(c))
             return 0;
+        if (c->options.is_early)
+            return tg_fail(msg, TG_BUSY, "another Parquet converter is running");
         (void)poll(NULL, 0, POLL_MS);
     }
     return tg_fail(msg, TG_BUSY, "all %d Parquet converters are busy; retry later", CONVERTERS_MAX);
@@ -137,8 +141,9 @@ static int spawn(struct converter *c, int data, int control)
     /* None of ours, which may hold secrets. A thread of jemalloc would be outside the sandbox. */
     static char *const environment[] = {"JE_ARROW_MALLOC_CONF=background_thread:false", NULL};
     const int from[] = {c->options.mode == CONVERTER_READ ? c->options.file : data, data, control};
+    char *const mode = c->options.is_early ? "read-later" : modes[c->options.mode];
     char limit[24];
-    char *const arguments[] = {"tidegate-parquet", modes[c->options.mode], limit, NULL};
+    char *const arguments[] = {"tidegate-parquet", mode, limit, NULL};
     posix_spawn_file_actions_t actions;
     posix_spawnattr_t attributes;
     pid_t pid;
@@ -345,6 +350,9 @@ static int exchange(struct converter *c, struct slice *input, uint8_t *out, size
 int converter_read(struct converter *c, uint8_t *out, size_t cap, size_t *n, struct tg_errmsg *msg)
 {
     TG_CHECK(c->options.mode == CONVERTER_READ && cap > 0);
+    if (c->options.is_early && !c->has_input)
+        (void)send(c->control, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL); /* it may have exited */
+    c->has_input = true;
     return exchange(c, &(struct slice){0}, out, cap, n, msg);
 }
 

@@ -50,7 +50,10 @@ struct converter_options {
     bool is_export;             /* a large file is then written at a low CPU priority */
     const atomic_bool *stop[2]; /* optional */
     int file;                   /* CONVERTER_READ: the input */
-    struct buf *out;            /* the other modes append their output to this */
+    /* CONVERTER_READ: the input need not be complete before converter_read(). A slow client decides
+     * when that is, so converter_open() gives TG_BUSY at once unless no other file is being read. */
+    bool is_early;
+    struct buf *out; /* the other modes append their output to this */
     /* Optional; called after each append, and may consume from `out`. Its error is returned as it is. */
     int (*flush)(void *data, struct buf *out);
     void *data;

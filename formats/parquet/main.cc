@@ -18,6 +18,7 @@
 #include <arrow/record_batch.h>
 #include <arrow/util/bitmap_ops.h>
 #include <arrow/util/byte_size.h>
+#include <arrow/util/compression.h>
 #include <arrow/util/key_value_metadata.h>
 #include <arrow/util/ubsan.h>
 #include <parquet/arrow/reader.h>
@@ -30,6 +31,7 @@
 
 #include <algorithm>
 #include <csignal>
+#include <dlfcn.h>
 #include <linux/audit.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
@@ -45,6 +47,7 @@
 extern "C" {
 #include "common/base/crash.h"
 #include "common/base/version.h"
+#include "formats/parquet/snappy_block.h"
 }
 #include "formats/parquet/protocol.h"
 
@@ -228,7 +231,6 @@ static bool confine(rlim_t memory)
 {
     constexpr rlim_t address_space = rlim_t{2} * CONVERTER_MEMORY_MAX, stack = 8 << 20;
 
-    close_inherited();
     if (has_parent) {
         pollfd parent = {STDERR_FILENO, 0, 0}; /* it may have ended already */
 
@@ -238,6 +240,79 @@ static bool confine(rlim_t memory)
     return lower_limit(RLIMIT_CORE, 0, 0) && lower_limit(RLIMIT_STACK, stack, stack) &&
            lower_limit(RLIMIT_AS, address_space, address_space) &&
            lower_limit(RLIMIT_DATA, memory, CONVERTER_MEMORY_MAX) && filter_calls();
+}
+
+/* ---- Snappy ---- */
+
+using arrow::util::Codec;
+
+/* Only decodes whole pages, because files are written with zstd. */
+struct snappy_codec final : Codec {
+    arrow::Result<int64_t> Decompress(int64_t len, const uint8_t *page, int64_t cap,
+                                      uint8_t *out) override
+    {
+        const int64_t size = snappy_block_decode(page, len, out, cap);
+
+        if (size < 0)
+            return Status::IOError("a page has damaged Snappy data");
+        return size;
+    }
+
+    arrow::Result<int64_t> Compress(int64_t, const uint8_t *, int64_t, uint8_t *) override
+    {
+        return Status::NotImplemented("writing Snappy");
+    }
+
+    arrow::Result<std::shared_ptr<arrow::util::Compressor>> MakeCompressor() override
+    {
+        return Status::NotImplemented("writing Snappy");
+    }
+
+    arrow::Result<std::shared_ptr<arrow::util::Decompressor>> MakeDecompressor() override
+    {
+        return Status::NotImplemented("streams of Snappy");
+    }
+
+    arrow::Compression::type compression_type() const override
+    {
+        return arrow::Compression::SNAPPY;
+    }
+
+    int64_t MaxCompressedLen(int64_t, const uint8_t *) override
+    {
+        return 0;
+    }
+
+    int minimum_compression_level() const override
+    {
+        return UseDefaultCompressionLevel();
+    }
+
+    int maximum_compression_level() const override
+    {
+        return UseDefaultCompressionLevel();
+    }
+
+    int default_compression_level() const override
+    {
+        return UseDefaultCompressionLevel();
+    }
+};
+
+/* libparquet has no option for a codec, so this replaces the function from which it gets them, in
+ * the same way as malloc is replaced. The other codecs come from the original. */
+arrow::Result<std::unique_ptr<Codec>> Codec::Create(arrow::Compression::type type,
+                                                    const CodecOptions &options)
+{
+    using factory = arrow::Result<std::unique_ptr<Codec>>(decltype(type), const CodecOptions &);
+    static auto *const original = reinterpret_cast<factory *>(dlsym(
+        RTLD_NEXT, "_ZN5arrow4util5Codec6CreateENS_11Compression4typeERKNS0_12CodecOptionsE"));
+
+    if (type == arrow::Compression::SNAPPY)
+        return std::make_unique<snappy_codec>();
+    if (original == nullptr)
+        return Status::NotImplemented("this libarrow has no Codec::Create");
+    return original(type, options);
 }
 
 /* ---- Parquet ---- */
@@ -493,7 +568,14 @@ struct arrow_sink {
 
         options.use_threads = false;
         options.memory_pool = pool;
-        return arrow::ipc::MakeStreamWriter(out, schema, options).Value(&writer);
+        /* MakeStreamWriter would hold the schema back until the first batch. A survey often needs
+         * nothing else, and the first batch takes a page of each column. */
+        ARROW_ASSIGN_OR_RAISE(auto payloads,
+                              arrow::ipc::internal::MakePayloadStreamWriter(out.get(), options));
+        ARROW_ASSIGN_OR_RAISE(writer, arrow::ipc::internal::OpenRecordBatchWriter(
+                                          std::move(payloads), schema, options));
+        fflush(stdout);
+        return Status::OK();
     }
 
     Status add(const arrow::RecordBatch &batch)
@@ -809,7 +891,8 @@ static Status write_one(std::shared_ptr<arrow::Buffer> input, output_stream out)
 int main(int argc, char **argv)
 {
     static char input[32 * 1024], output[128 * 1024];
-    const std::string mode = argc == 2 || argc == 3 ? argv[1] : "";
+    const bool waits = argc == 3 && std::string_view(argv[1]) == "read-later";
+    const std::string mode = waits ? "read" : argc == 2 || argc == 3 ? argv[1] : "";
     arrow::Result<std::shared_ptr<arrow::io::ReadableFile>> file;
     Status status;
 
@@ -826,6 +909,9 @@ int main(int argc, char **argv)
     pool = new malloc_pool;
     setvbuf(stdin, input, _IOFBF, sizeof input);
     setvbuf(stdout, output, _IOFBF, sizeof output);
+    close_inherited();
+    if (char ready; waits && read(STDERR_FILENO, &ready, 1) != 1)
+        return CONVERTER_EXIT_REFUSED; /* the parent has ended */
     if (mode == "read")
         file = arrow::io::ReadableFile::Open(STDIN_FILENO); /* this needs fstat */
     /* Reuses the buffers of pages, instead of faulting them in for every row group. */

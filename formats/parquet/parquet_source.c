@@ -53,6 +53,16 @@ static int append(struct parquet_source *p, const uint8_t *bytes, size_t len, st
     return 0;
 }
 
+/* Starting a converter takes as long as receiving several megabytes, so an idle node does both at
+ * once. If this fails, one is started in the usual way. */
+static void start_early(struct parquet_source *p)
+{
+    struct converter_options options = p->options;
+
+    options.is_early = true;
+    (void)converter_open(&options, &p->converter, NULL);
+}
+
 static int spool(struct parquet_source *p, uint64_t deadline_ms, struct tg_errmsg *msg)
 {
     struct buf chunk = BUF_INIT;
@@ -61,6 +71,8 @@ static int spool(struct parquet_source *p, uint64_t deadline_ms, struct tg_errms
         return spool_error(p, msg);
     int err = buf_reserve(&chunk, COPY_BYTES) == 0 ? 0 : tg_fail(msg, TG_NOMEM, "out of memory");
 
+    if (err == 0)
+        start_early(p);
     for (size_t n = 1; err == 0 && n > 0;) {
         err = p->inner->read(p->inner, chunk.data, COPY_BYTES, deadline_ms, &n, msg);
         if (err == 0 && n > 0)

@@ -3,7 +3,9 @@
  *
  * The second argument of tidegate-parquet is its initial limit of memory, and its standard error is a socket.
  * When an allocation fails, it sends CONVERTER_MORE there and waits. The parent charges more, raises
- * RLIMIT_DATA and responds with the same byte. All other bytes are the error message. */
+ * RLIMIT_DATA and responds with the same byte. All other bytes are the error message.
+ *
+ * The mode read-later is read, except that it leaves its input alone until the parent sends a byte there. */
 #ifndef TG_FORMATS_PARQUET_PROTOCOL_H
 #define TG_FORMATS_PARQUET_PROTOCOL_H
 

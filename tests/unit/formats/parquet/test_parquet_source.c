@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -74,6 +75,22 @@ static void test_only_status_0_ends_the_stream(void **state)
     assert_int_equal(convert("kill -TERM $$; kill -INT $$; kill -HUP $$; echo rows", &space), 0);
 }
 
+/* The script succeeds only in the given mode, and if it finds the whole file. */
+static void test_only_an_idle_node_starts_a_converter_early(void **state)
+{
+    const struct converter_options busy = {.mode = CONVERTER_READ, .file = STDIN_FILENO};
+    struct spool_space space = {.file_bytes_max = 4};
+    struct converter *other;
+
+    (void)state;
+    assert_int_equal(
+        convert("[ $1 = read-later ] && head -c1 <&2 && [ $(cat /dev/stdin) = PAR1 ]", &space), 0);
+    strcpy(script_path, "/bin/true");
+    assert_int_equal(converter_open(&busy, &other, NULL), 0);
+    assert_int_equal(convert("[ $1 = read ] && [ $(cat /dev/stdin) = PAR1 ]", &space), 0);
+    converter_close(other);
+}
+
 static void test_endless_requests_for_memory_fail(void **state)
 {
     struct spool_space space = {.file_bytes_max = 4};
@@ -115,6 +132,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_status_0_ends_the_stream),
+        cmocka_unit_test(test_only_an_idle_node_starts_a_converter_early),
         cmocka_unit_test(test_endless_requests_for_memory_fail),
         cmocka_unit_test(test_spool_limits),
         cmocka_unit_test(test_readers_leave_converters_for_exports),
