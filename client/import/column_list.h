@@ -59,7 +59,8 @@ int column_list_add(struct column_list *list, struct slice name, struct slice co
  * Keeps positional columns, and those that the layout names. */
 void column_list_leave_out_empty(struct column_list *list, uint32_t first,
                                  const struct table_layout *layout);
-/* Whether a new column of integers has too few values so far to become the sort key. */
+/* Whether a new column of integers has too few values so far to become the sort key. With
+ * `leaves_out_empty`, an earlier column can take that place only once it has a value. */
 bool column_list_needs_more_values(const struct column_list *list, uint32_t column,
                                    bool leaves_out_empty);
 /* Sets the role in which each column of a new table is considered, without keep_markers. Returns false if the

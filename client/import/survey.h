@@ -96,8 +96,8 @@ struct survey {
     struct tg_errmsg *msg;
 };
 
-/* Discards the text before `at` and reads at least 1 MiB more, unless the input ends. Errors: those of
- * the source, TG_TOO_LARGE, TG_INVALID. */
+/* Discards the text before `at` and reads at least 1 MiB more, unless the input ends. With is_arrow, reads
+ * only once. Errors: those of the source, TG_TOO_LARGE, TG_INVALID. */
 int survey_read(struct survey *survey);
 /* Call it before survey_read. Whether the rest of the input is left to the server; see load_guesses.h. */
 bool survey_stops_early(struct survey *survey);

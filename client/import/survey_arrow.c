@@ -245,10 +245,14 @@ int survey_parquet(struct survey *s)
         return err;
     if (s->options->path != NULL && !s->is_packed)
         parquet_source_use_file(parquet, s->options->path);
+    const bool is_small = s->ended;
+
     s->source = parquet_source_stream(parquet);
     s->ended = false;
     buf_init(&s->text);
-    err = read_schema(s);
+    /* A whole window costs a small file little, and finds its damaged pages even in a dry run. */
+    if (!is_small || (err = survey_read(s)) == 0)
+        err = read_schema(s);
     s->source = replay.rest;
     parquet_source_close(parquet);
     buf_close(&replay.window);

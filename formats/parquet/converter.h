@@ -10,7 +10,7 @@
  *   TG_CORRUPT      it refused its input; with CONVERTER_READ, also if it crashed or made no progress
  *   TG_TOO_LARGE    it needs more than CONVERTER_MEMORY_MAX
  *   TG_NOMEM        the account refused it memory
- *   TG_BUSY         CONVERTERS_MAX others were running for all of CONVERTER_WAIT_MS
+ *   TG_BUSY         CONVERTERS_MAX others were running for all of CONVERTER_WAIT_MS, or see is_early
  *   TG_CANCELED     a stop flag is set
  *   TG_IO           it could not be started, was killed, or broke down in another mode */
 #ifndef TG_FORMATS_PARQUET_CONVERTER_H

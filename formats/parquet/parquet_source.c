@@ -87,11 +87,20 @@ static int read_stream(struct load_source *stream, uint8_t *out, size_t cap, uin
                        size_t *n, struct tg_errmsg *msg)
 {
     struct parquet_source *p = stream->ctx;
-    int err = 0;
+    const bool is_first = p->options.file < 0;
+    int err = is_first ? spool(p, deadline_ms, msg) : 0;
 
     *n = 0;
-    if (p->options.file < 0)
-        err = spool(p, deadline_ms, msg);
+    if (err == 0 && is_first && p->converter != NULL) {
+        if ((err = converter_read(p->converter, out, cap, n, msg)) != TG_IO)
+            return err;
+        /* The early converter has ended without output, and not because of the file. It may have
+         * been killed while it waited, or be of a release that cannot wait. */
+        converter_close(p->converter);
+        p->converter = NULL;
+        msg->text[0] = '\0';
+        err = 0;
+    }
     if (err == 0 && p->converter == NULL)
         err = converter_open(&p->options, &p->converter, msg);
     return err != 0 ? err : converter_read(p->converter, out, cap, n, msg);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decodes Snappy's raw format, in which most writers compress the pages of a Parquet file.
  *
- * Arrow's wheel has a decoder too, but it is built without inlining. That one takes up to twice as
- * long, which is a third of a whole conversion. */
+ * Arrow's wheel has a decoder too, but it is built without inlining. That one is slower, and would
+ * take a third of the time of a conversion. */
 #ifndef TG_FORMATS_PARQUET_SNAPPY_BLOCK_H
 #define TG_FORMATS_PARQUET_SNAPPY_BLOCK_H
 

@@ -59,7 +59,8 @@ def replace_converter(c, script):
     if script is None:
         path.symlink_to(CONVERTER)
     elif script:
-        path.write_text(f"#!/bin/sh\nreal() {{ '{CONVERTER}' $1; }}\n{script}\n")
+        waits = "[ $1 != read-later ] || { head -c1 <&2 >/dev/null; set -- read; }"
+        path.write_text(f"#!/bin/sh\n{waits}\nreal() {{ '{CONVERTER}' $1; }}\n{script}\n")
         path.chmod(0o755)
 
 
@@ -221,6 +222,14 @@ def test_concatenated_files_are_refused(c, options):
     padded = first[:footer] + bytes(1000) + first[footer:]
     for body in (first, padded, file({"k": [1], "v": [parquet({"k": [1]}) * 2]})):
         assert c.load_ok("t", body, PARQUET | {"columns": "k"})["NumberLoadedRows"] == 1
+
+
+def test_dry_run_finds_a_damaged_page_of_a_small_file(c, tmp_path):
+    good = parquet(WIDE.slice(0, 300), write_page_checksum=True, use_dictionary=False)
+    path = tmp_path / "rows.parquet"
+    path.write_bytes(good[:500] + bytes([good[500] ^ 1]) + good[501:])
+    flags = "--url", c.address(), "--dry-run"
+    assert "checksum" in tide.run("tidegate", "load", *flags, "d.t", path, status=1)
 
 
 @pytest.mark.parametrize("ending", ["exit 1", "kill -SEGV $$"])

@@ -91,6 +91,17 @@ static void test_only_an_idle_node_starts_a_converter_early(void **state)
     converter_close(other);
 }
 
+static void test_a_failed_early_converter_is_replaced_unless_it_has_written(void **state)
+{
+    struct spool_space space = {.file_bytes_max = 4};
+
+    (void)state;
+    assert_int_equal(convert("[ $1 = read ] || exit 2; echo rows", &space), 0);
+    assert_int_equal(convert("[ $1 = read ] || kill -KILL $$; echo rows", &space), 0);
+    assert_int_equal(convert("echo rows; [ $1 = read ] || exit 2", &space), TG_IO);
+    assert_int_equal(convert("exit 2", &space), TG_IO);
+}
+
 static void test_endless_requests_for_memory_fail(void **state)
 {
     struct spool_space space = {.file_bytes_max = 4};
@@ -133,6 +144,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_status_0_ends_the_stream),
         cmocka_unit_test(test_only_an_idle_node_starts_a_converter_early),
+        cmocka_unit_test(test_a_failed_early_converter_is_replaced_unless_it_has_written),
         cmocka_unit_test(test_endless_requests_for_memory_fail),
         cmocka_unit_test(test_spool_limits),
         cmocka_unit_test(test_readers_leave_converters_for_exports),
