@@ -59,7 +59,7 @@ def replace_converter(c, script):
     if script is None:
         path.symlink_to(CONVERTER)
     elif script:
-        waits = "[ $1 != read-later ] || { head -c1 <&2 >/dev/null; set -- read; }"
+        waits = "[ $1 != read-later ] || { head -c1 <&2 >/dev/null; set -- read $2; }"
         path.write_text(f"#!/bin/sh\n{waits}\nreal() {{ '{CONVERTER}' $1; }}\n{script}\n")
         path.chmod(0o755)
 
