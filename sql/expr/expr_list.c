@@ -12,6 +12,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/knob.h"
+#include "common/base/memory_account.h"
 #include "common/types/type_binary.h"
 #include "sql/expr/decimal.h"
 #include "sql/expr/expr_set.h"
@@ -19,7 +20,8 @@
 enum {
     LIST_CHUNK_VALUES = 256, /* that are converted together */
     LIST_SETS_MAX = 2,       /* text is compared with JSON in two forms */
-    SHAPES_MAX = 8           /* sets of one chain */
+    SHAPES_MAX = 8,          /* sets of one chain */
+    UNCHARGED_LITERAL_BYTES_MAX = 256
 };
 
 /* ---- Constants ---- */
@@ -36,6 +38,8 @@ static bool is_literal(const struct sql_node *node)
            is_literal(node->args[0]);
 }
 
+typedef struct expr *literal_binder(const struct expr_binder *b, const struct sql_node *node);
+
 /* A substitute could be an input, which must not be discarded. */
 static struct expr *bind_literal(const struct expr_binder *b, const struct sql_node *node)
 {
@@ -45,6 +49,21 @@ static struct expr *bind_literal(const struct expr_binder *b, const struct sql_n
     p->substitute = NULL;
     struct expr *e = b->bind(p, node, b->resolve, b->ctx);
     p->substitute = substitute;
+    return e;
+}
+
+/* The same for a literal of which at most a chunk exists at a time. A short one is charged to no account:
+ * the scan of each tablet binds the list again, and the threads would queue for the account's lock. */
+static struct expr *bind_briefly(const struct expr_binder *b, const struct sql_node *node)
+{
+    const struct sql_node *value = node->count == 1 ? node->args[0] : node;
+
+    if (value->len > UNCHARGED_LITERAL_BYTES_MAX)
+        return bind_literal(b, node);
+    struct memory_account *account = memory_account_enter(NULL);
+    struct expr *e = bind_literal(b, node);
+
+    memory_account_enter(account);
     return e;
 }
 
@@ -141,7 +160,7 @@ static void keep_samples(struct list *l)
             continue;
         }
         const struct expr_mark mark = expr_mark_nodes(p);
-        struct expr *e = bind_literal(b, arg);
+        struct expr *e = bind_briefly(b, arg);
 
         /* A list of one value has rules of its own. */
         if (e != NULL && (note_kind(l, e) || i <= 2))
@@ -156,7 +175,7 @@ static void keep_samples(struct list *l)
 /* Calls IN with the kept values and the literals at `positions`. Stores the comparisons that this makes, and
  * returns its result. */
 static struct expr *call_with(struct list *l, const uint32_t *positions, uint32_t count,
-                              struct expr *comparisons[LIST_SETS_MAX])
+                              literal_binder *bind, struct expr *comparisons[LIST_SETS_MAX])
 {
     const struct expr_binder *b = l->binder;
     struct expr_program *p = b->program;
@@ -165,7 +184,7 @@ static struct expr *call_with(struct list *l, const uint32_t *positions, uint32_
     buf_clear(&l->args);
     buf_append(&l->args, l->kept.data, l->kept.len);
     for (uint32_t i = 0; i < count && p->err == 0; i++)
-        push(p, &l->args, bind_literal(b, l->node->args[positions[i]]));
+        push(p, &l->args, bind(b, l->node->args[positions[i]]));
     if (l->args.err != 0)
         expr_no_memory(p);
     const struct expr *before = p->newest;
@@ -208,7 +227,7 @@ static void add_chunk(struct list *l, const uint32_t *positions, uint32_t count)
     struct expr *comparisons[LIST_SETS_MAX] = {0};
 
     p->nodes = 0; /* they are no terms of the program */
-    call_with(l, positions, count, comparisons);
+    call_with(l, positions, count, bind_briefly, comparisons);
     for (uint32_t i = 0; i < count && p->err == 0; i++) {
         const uint32_t index = count_of(&l->kept) + i;
         bool stays = false;
@@ -263,8 +282,9 @@ struct expr *expr_bind_list(const struct expr_binder *b, const struct sql_node *
 
     keep_samples(&l);
     fill_sets(&l);
-    struct expr *result = call_with(&l, (const void *)l.irregular.data,
-                                    (uint32_t)(l.irregular.len / sizeof(uint32_t)), comparisons);
+    struct expr *result =
+        call_with(&l, (const void *)l.irregular.data,
+                  (uint32_t)(l.irregular.len / sizeof(uint32_t)), bind_literal, comparisons);
 
     for (uint32_t n = 0; n < LIST_SETS_MAX; n++) {
         if (b->program->err == 0 && comparisons[n] != NULL)
