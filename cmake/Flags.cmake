@@ -28,6 +28,11 @@ else()
   string(APPEND hardening " -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2")
   set(CMAKE_C_FLAGS_RELEASE "-O2 -g ${hardening}")
   set(CMAKE_C_FLAGS_DEBUG "-Og -g ${hardening}")
+  # Skylake and Cascade Lake do not cache the decoding of a jump that crosses 32 bytes (Intel's "Jump
+  # Conditional Code erratum"), which slows loops with many branches. GNU as can pad such jumps.
+  if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64" AND CMAKE_C_COMPILER_ID STREQUAL "GNU")
+    string(APPEND CMAKE_C_FLAGS_RELEASE " -Wa,-mbranches-within-32B-boundaries")
+  endif()
 endif()
 
 add_library(tidegate_flags INTERFACE)
