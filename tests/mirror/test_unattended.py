@@ -186,10 +186,11 @@ def test_rebuild_outlasts_a_refused_drop_and_a_kill(m):
     before = table_id(m, "t")
     m.source("DROP TABLE t; ALTER TABLE n RENAME TO t")
     with contextlib.closing(LossyProxy(m.cluster.coordinators[0].http)) as proxy:
-        with proxy.refuse(b"DROP TABLE IF EXISTS `n`"):
-            child = m.start(addresses=proxy.address)
-            wait_logged(m, "table t is delayed")
-            child.kill()
+        # The refusal never ends, because the proxy may read the last request after the kill.
+        proxy.refused_text = b"DROP TABLE IF EXISTS `n`"
+        child = m.start(addresses=proxy.address)
+        wait_logged(m, "table t is delayed")
+        child.kill()
     assert m.target("SELECT k FROM t ORDER BY k") == [[1], [2]]
     m.target("DROP TABLE n")  # as if the mirror had been killed directly after that statement
     assert m.sync() == {"t"} and table_id(m, "t") == before
