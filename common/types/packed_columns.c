@@ -14,6 +14,9 @@
 
 enum { SHORT_BYTES = PACKED_SPLIT_SLACK };
 
+/* No bytes match it, because it expects a bit that its masks remove. */
+static const struct packed_label NO_LABEL = {.words = {1}};
+
 static inline void copy_bytes(uint8_t *to, const void *from, size_t len)
 {
     if (len <= SHORT_BYTES)
@@ -26,8 +29,27 @@ static inline void copy_bytes(uint8_t *to, const void *from, size_t len)
 
 void packed_column_init(struct packed_column *column)
 {
-    *column = (struct packed_column){.tag = PACKED_NULL};
+    *column = (struct packed_column){.tag = PACKED_NULL, .label = NO_LABEL};
     vector_init(&column->values, (struct column_type){.kind = TYPE_TINYINT});
+}
+
+static void set_label(struct packed_column *column)
+{
+    struct packed_label *label = &column->label;
+    uint8_t bytes[sizeof label->words] = {column->name_len}, mask[sizeof bytes] = {};
+
+    *label = NO_LABEL;
+    if (column->tag == PACKED_NULL || column->child_count > 0 ||
+        column->name_len + 2u > sizeof bytes)
+        return;
+    label->len = column->name_len + 2;
+    memcpy(bytes + 1, column->name, column->name_len);
+    bytes[label->len - 1] = column->tag;
+    memset(mask, 0xFF, label->len);
+    for (size_t i = 0; i < 2; i++) {
+        label->words[i] = load_u64le(bytes + 8 * i);
+        label->masks[i] = load_u64le(mask + 8 * i);
+    }
 }
 
 static uint32_t count_children(uint8_t tag, uint32_t fields)
@@ -49,6 +71,7 @@ int packed_column_set_tag(struct packed_column *column, uint8_t tag, uint32_t fi
         return TG_NOMEM;
     column->tag = tag;
     column->child_count = children;
+    set_label(column);
     for (uint32_t i = 0; i < children; i++)
         packed_column_init(&column->children[i]);
     vector_close(&column->values);
@@ -62,6 +85,7 @@ void packed_column_set_name(struct packed_column *column, struct slice name)
 {
     column->name_len = (uint8_t)name.len;
     memcpy(column->name, name.data, name.len);
+    set_label(column);
 }
 
 int packed_column_open(struct packed_column *column, const struct type_node *tree)
@@ -304,32 +328,82 @@ static inline bool has_name(const struct splitting *s, const struct packed_colum
     return true;
 }
 
+/* Whether the field's label is at `at`. The slack of the value lets us read whole words. */
+static inline bool has_label(const struct splitting *s, const struct packed_column *field,
+                             const uint8_t *at)
+{
+    const struct packed_label *label = &field->label;
+
+    return s->end - at >= label->len &&
+           (((load_u64le(at) & label->masks[0]) ^ label->words[0]) |
+            ((load_u64le(at + 8) & label->masks[1]) ^ label->words[1])) == 0;
+}
+
+[[gnu::always_inline]] static inline const uint8_t *
+split_fields(struct splitting *s, struct packed_column *column, const uint8_t *at, unsigned depth)
+{
+    struct packed_column *const last = column->children + column->child_count;
+
+    for (struct packed_column *field = column->children; at != NULL && field < last; field++) {
+        struct vector *to = &field->values;
+
+        if (has_label(s, field, at) && to->rows < to->capacity) {
+            at += field->label.len - 1;
+            at = to->width > 0 ? split_fixed(s, to, at) : split_string(s, to, at);
+        } else {
+            at = has_name(s, field, at) ? split_next(s, field, at + 1 + *at, depth + 1) : NULL;
+        }
+    }
+    return at;
+}
+
+static inline void push_length(struct vector *lengths, uint32_t length)
+{
+    uint8_t *const to = lengths->fixed + lengths->rows * sizeof length;
+
+    count_row(lengths);
+    store_u32le(to, length);
+}
+
+[[gnu::always_inline]] static inline const uint8_t *
+split_struct(struct splitting *s, struct packed_column *column, const uint8_t *at, unsigned depth)
+{
+    if (depth == TYPE_DEPTH_MAX || s->end - at < PACKED_HEAD_BYTES ||
+        load_u32le(at + 1) != column->child_count)
+        return NULL;
+    push_length(&column->values, 1);
+    return split_fields(s, column, at + PACKED_HEAD_BYTES, depth);
+}
+
+/* Like split_next, but a STRUCT costs no call. */
+[[gnu::always_inline]] static inline const uint8_t *
+split_element(struct splitting *s, struct packed_column *column, const uint8_t *at, unsigned depth)
+{
+    if (column->tag == PACKED_STRUCT && at < s->end && *at == PACKED_STRUCT &&
+        column->values.rows < column->values.capacity)
+        return split_struct(s, column, at, depth);
+    return split_next(s, column, at, depth);
+}
+
 static const uint8_t *split_container(struct splitting *s, struct packed_column *column,
                                       const uint8_t *at, unsigned depth)
 {
-    struct packed_column *const first = column->children, *const last = first + column->child_count;
-    struct vector *lengths = &column->values;
+    struct packed_column *const first = column->children;
     const uint8_t tag = *at;
     const uint32_t count = load_u32le(at + 1);
 
-    if (depth == TYPE_DEPTH_MAX || s->end - at < PACKED_HEAD_BYTES ||
-        (tag == PACKED_STRUCT && count != column->child_count))
+    if (tag == PACKED_STRUCT)
+        return split_struct(s, column, at, depth);
+    if (depth == TYPE_DEPTH_MAX || s->end - at < PACKED_HEAD_BYTES)
         return NULL;
-    uint8_t *const length = lengths->fixed + lengths->rows * sizeof count;
-
-    count_row(lengths);
-    store_u32le(length, tag == PACKED_STRUCT ? 1 : count);
+    push_length(&column->values, count);
     at += PACKED_HEAD_BYTES;
     if (tag == PACKED_DENSE)
         return split_dense(s, first, count, at);
-    if (tag == PACKED_STRUCT) {
-        for (struct packed_column *field = first; at != NULL && field < last; field++)
-            at = has_name(s, field, at) ? split_next(s, field, at + 1 + *at, depth + 1) : NULL;
-        return at;
-    }
-    for (uint32_t i = 0; at != NULL && i < count; i++)
-        for (struct packed_column *child = first; at != NULL && child < last; child++)
-            at = split_next(s, child, at, depth + 1);
+    const uint32_t is_map = tag == PACKED_MAP; /* whose keys and values take turns */
+
+    for (uint64_t i = 0; at != NULL && i < (uint64_t)count << is_map; i++)
+        at = split_element(s, &first[i & is_map], at, depth + 1);
     return at;
 }
 
@@ -339,7 +413,7 @@ int packed_split(struct packed_split *split, struct packed_column *root, struct 
         return split_null(split, root);
     struct splitting s = {.budget = split, .end = value.data + value.len};
 
-    if (packed_is_value(value) && split_next(&s, root, value.data, 0) == s.end)
+    if (packed_is_value(value) && split_element(&s, root, value.data, 0) == s.end)
         return 0;
     return s.err != 0 ? s.err : TG_CORRUPT;
 }
@@ -410,32 +484,38 @@ static inline uint8_t *put_head(uint8_t *to, uint8_t tag, uint32_t count)
 static uint8_t *join_container(struct packed_join *join, struct packed_column *column, uint32_t row,
                                uint8_t *to);
 
-/* Writes the next row of a column, and returns the end of what it wrote. */
-static inline uint8_t *join_next(struct packed_join *join, struct packed_column *column,
-                                 uint8_t *to)
+/* Writes what follows the tag of a scalar that is not NULL. */
+static inline uint8_t *join_scalar(const struct vector *values, uint32_t row, uint8_t *to)
 {
-    const struct vector *values = &column->values;
+    const size_t width = values->width;
+
+    if (width > 0) {
+        memcpy(to, vector_fixed(values, row), SHORT_BYTES);
+        return to + width;
+    }
+    const struct slice text = vector_bytes(values, row);
+
+    store_u32le(to, (uint32_t)text.len);
+    to += sizeof(uint32_t);
+    if (text.len > 0)
+        copy_bytes(to, text.data, text.len);
+    return to + text.len;
+}
+
+/* Writes the next row of a column, and returns the end of what it wrote. */
+[[gnu::always_inline]] static inline uint8_t *join_next(struct packed_join *join,
+                                                        struct packed_column *column, uint8_t *to)
+{
     const uint32_t row = column->next++;
 
     if (column->child_count > 0)
         return join_container(join, column, row, to);
-    if (column->tag == PACKED_NULL || vector_is_null(values, row)) {
+    if (column->tag == PACKED_NULL || vector_is_null(&column->values, row)) {
         *to = PACKED_NULL;
         return to + 1;
     }
-    if (column->tag != PACKED_STRING) {
-        const size_t width = values->width;
-
-        memcpy(to + 1, vector_fixed(values, row), SHORT_BYTES);
-        *to = column->tag;
-        return to + 1 + width;
-    }
-    const struct slice text = vector_bytes(values, row);
-
-    to = put_head(to, PACKED_STRING, (uint32_t)text.len);
-    if (text.len > 0)
-        copy_bytes(to, text.data, text.len);
-    return to + text.len;
+    *to = column->tag;
+    return join_scalar(&column->values, row, to + 1);
 }
 
 static uint8_t *join_dense(struct packed_column *elements, uint32_t count, uint8_t *to)
@@ -449,19 +529,35 @@ static uint8_t *join_dense(struct packed_column *elements, uint32_t count, uint8
     return to + bytes;
 }
 
-static uint8_t *join_fields(struct packed_join *join, struct packed_column *column, uint8_t *to)
+[[gnu::always_inline]] static inline uint8_t *join_fields(struct packed_join *join,
+                                                          struct packed_column *column, uint8_t *to)
 {
     struct packed_column *const end = column->children + column->child_count;
 
     to = put_head(to, PACKED_STRUCT, column->child_count);
     for (struct packed_column *field = column->children; field < end; field++) {
-        const uint8_t name_len = field->name_len;
+        const uint8_t name_len = field->name_len, label_len = field->label.len;
 
-        *to++ = name_len;
-        copy_bytes(to, field->name, name_len);
-        to = join_next(join, field, to + name_len);
+        if (label_len > 0 && !vector_is_null(&field->values, field->next)) {
+            memcpy(to, field->label.words, sizeof field->label.words);
+            to = join_scalar(&field->values, field->next++, to + label_len);
+        } else {
+            *to++ = name_len;
+            copy_bytes(to, field->name, name_len);
+            to = join_next(join, field, to + name_len);
+        }
     }
     return to;
+}
+
+/* Like join_next, but a STRUCT costs no call. */
+[[gnu::always_inline]] static inline uint8_t *
+join_element(struct packed_join *join, struct packed_column *column, uint8_t *to)
+{
+    if (column->tag != PACKED_STRUCT || vector_is_null(&column->values, column->next))
+        return join_next(join, column, to);
+    column->next++;
+    return join_fields(join, column, to);
 }
 
 /* Returns the end of the MAP at [start, end), which is earlier if it had a key twice. */
@@ -491,9 +587,11 @@ static uint8_t *join_container(struct packed_join *join, struct packed_column *c
     if (column->tag == PACKED_ARRAY && are_dense(column->children, length))
         return join_dense(column->children, length, to);
     to = put_head(to, column->tag, length);
-    for (uint32_t i = 0; i < length; i++)
-        for (uint32_t child = 0; child < column->child_count; child++)
-            to = join_next(join, &column->children[child], to);
+    struct packed_column *const first = column->children;
+    const uint32_t is_map = column->tag == PACKED_MAP; /* whose keys and values take turns */
+
+    for (uint32_t i = 0; i < length << is_map; i++)
+        to = join_element(join, &first[i & is_map], to);
     return column->tag == PACKED_MAP && join->checks_keys ? check_keys(join, start, to) : to;
 }
 
@@ -505,7 +603,7 @@ int packed_join(struct packed_join *join, struct packed_column *root, struct vec
     join->err = vector_reserve(out, rows, end_max - out->bytes_len);
     for (uint32_t row = 0; join->err == 0 && row < rows; row++) {
         uint8_t *const start = out->bytes + out->bytes_len;
-        const size_t len = (size_t)(join_next(join, root, start) - start);
+        const size_t len = (size_t)(join_element(join, root, start) - start);
 
         if (*start == PACKED_NULL && !join->nulls_are_empty) {
             join->err = vector_push_null(out);

@@ -10,10 +10,18 @@
 #include "common/types/type_tree.h"
 #include "common/types/vector.h"
 
+/* What precedes each value of a scalar field: the length of its name, the name and the tag. One comparison
+ * checks them all, unless the name is too long. */
+struct packed_label {
+    uint64_t words[2], masks[2];
+    uint8_t len;
+};
+
 struct packed_column {
     uint8_t tag; /* PACKED_NULL while the column has only NULLs, and so no known type */
     uint8_t name_len;
     char name[NAME_BYTES]; /* of a field; not terminated */
+    struct packed_label label;
     uint32_t child_count;
     struct packed_column *children;
     struct vector values;

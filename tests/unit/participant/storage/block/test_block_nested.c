@@ -114,7 +114,8 @@ static void put_type(struct random_source *random, unsigned depth, struct buf *o
     }
     put_type(random, depth + 1, out);
     for (uint64_t field = kind == 2 ? random_below(random, 4) : 0; field > 0; field--) {
-        buf_printf(out, ",field_%u:", (unsigned)field);
+        /* The names have 12 to 18 bytes, so only some fit in a struct packed_label. */
+        buf_printf(out, ",field_%0*u:", 6 + (int)random_below(random, 7), (unsigned)field);
         put_type(random, depth + 1, out);
     }
     buf_append_u8(out, '>');
@@ -231,6 +232,39 @@ static void test_random_values_survive(void **state)
         }
         vector_close(&column);
         free(tree);
+    }
+    buf_close(&type);
+    buf_close(&bytes);
+}
+
+/* Two fields that differ only in the last byte of the name, or only in the tag, share no column. */
+static void test_similar_fields_stay_apart(void **state)
+{
+    static const char *const FIELDS[] = {"a:INT", "b:INT", "a:FLOAT"};
+    struct buf type = BUF_INIT, bytes = BUF_INIT;
+
+    (void)state;
+    for (int padding = 0; padding < NAME_BYTES - 1; padding++) {
+        for (size_t other = 0; other < COUNT(FIELDS); other++) {
+            struct vector column;
+            struct block block;
+
+            vector_init(&column, (struct column_type){.kind = TYPE_STRUCT});
+            for (size_t row = 0; row < 2; row++) {
+                buf_clear(&type);
+                buf_append_str(&type, "STRUCT<");
+                for (int i = 0; i < padding; i++)
+                    buf_append_u8(&type, 'x');
+                buf_printf(&type, "%s>", FIELDS[row == 0 ? 0 : other]);
+                struct type_node *tree = tree_of(buf_cstr(&type));
+
+                append_parsed(&column, tree, slice_str("{1}"));
+                free(tree);
+            }
+            assert_int_equal(encode(&column, &bytes, &block) == BLOCK_NESTED, other == 0);
+            assert_rows(&block, &column, NULL, column.rows);
+            vector_close(&column);
+        }
     }
     buf_close(&type);
     buf_close(&bytes);
@@ -403,6 +437,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_values_survive),
+        cmocka_unit_test(test_similar_fields_stay_apart),
         cmocka_unit_test(test_mixed_values_keep_their_bytes),
         cmocka_unit_test(test_samples_stay_readable),
         cmocka_unit_test(test_damaged_column_is_an_error),
