@@ -48,7 +48,7 @@ struct converter {
     size_t reason_len;
     char reason[CRASH_REPORT_BYTES]; /* its standard error, as one line of printable ASCII */
     uint64_t input_bytes;
-    bool has_input; /* converter_read() was called */
+    bool is_reading; /* converter_read() was called */
     uint64_t user;
     struct converter *prev, *next; /* in `slots` */
 };
@@ -350,9 +350,9 @@ static int exchange(struct converter *c, struct slice *input, uint8_t *out, size
 int converter_read(struct converter *c, uint8_t *out, size_t cap, size_t *n, struct tg_errmsg *msg)
 {
     TG_CHECK(c->options.mode == CONVERTER_READ && cap > 0);
-    if (c->options.is_early && !c->has_input)
+    if (c->options.is_early && !c->is_reading)
         (void)send(c->control, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL); /* it may have exited */
-    c->has_input = true;
+    c->is_reading = true;
     return exchange(c, &(struct slice){0}, out, cap, n, msg);
 }
 
