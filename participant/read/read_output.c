@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/json.h"
@@ -18,7 +19,7 @@
 #include "participant/read/sum_parts.h"
 #include "participant/storage/rowset/apply_row.h"
 
-enum { SMALL_READ_ROWS = 65536 };
+enum { SMALL_READ_ROWS = 65536, RESERVED_BYTES_MAX = 8 * READ_CHUNK_BYTES };
 
 struct output {
     const struct read_request *request;
@@ -44,9 +45,11 @@ static int flush(struct output *out)
         *out->overflow = true;
         return TG_LIMIT;
     }
+    /* The next chunk will be about as large. Growing it step by step would copy it. */
+    const size_t next_bytes = MIN(MAX(out->text.len, 2 * READ_CHUNK_BYTES), RESERVED_BYTES_MAX);
     int err = out->sink->write(out->sink->data, &out->text);
-    /* Growing the next chunk step by step would copy it. */
-    return err != 0 ? err : buf_reserve(&out->text, 2 * READ_CHUNK_BYTES - out->text.len);
+
+    return err != 0 ? err : buf_reserve(&out->text, next_bytes - out->text.len);
 }
 
 /* Arrow's delete sign is a boolean. So a backup leaves out the keys that a revert made absent, instead of
