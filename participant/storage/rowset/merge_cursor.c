@@ -205,6 +205,8 @@ static unsigned growth_of_rows(const struct merge_cursor *c, const struct run_cu
 {
     unsigned growth = 1;
 
+    if (!r->may_have_text && !r->lacks_columns) /* a default may be text too */
+        return growth;
     for (uint32_t i = 0; i < c->reshaped_count; i++) {
         const uint32_t column = c->wanted[c->reshaped[i].output];
 

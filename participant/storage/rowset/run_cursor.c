@@ -368,6 +368,7 @@ static int decode_column(struct run_cursor *run, uint32_t index, struct row_set 
     struct block_column stored;
     block_column_at(&run->bytes, (uint32_t)column, &stored);
     run->retyped = run->retyped || !type_equal(stored.type, wanted->type);
+    run->may_have_text |= type_is_nested(wanted->type) && stored.encoding != BLOCK_NESTED;
     if (type_same_layout(stored.type, wanted->type) && !wanted->is_sum)
         return decode_rows(run, column, rows, decoder, vector, msg);
 

@@ -77,6 +77,7 @@ struct run_cursor {
     bool retyped;           /* some column was decoded from another type than the plan's */
     struct slice rules;     /* of the rowset */
     bool lacks_columns;     /* some block so far lacked one; see run_cursor_at */
+    bool may_have_text;     /* some block so far had a nested column that was not BLOCK_NESTED */
     bool filled;            /* the remaining columns are decoded too */
     uint32_t filled_from;   /* first decoded row of those columns; see run_cursor_at */
     uint32_t fixed_bytes;   /* of a row, without the bytes of its strings */

@@ -541,6 +541,47 @@ static void test_short_rows_of_a_wide_table_are_read_many_at_a_time(void **state
     assert_in_range(loads, RUNS + 1, 4 * RUNS);
 }
 
+/* Earlier levels stored nested values as text. A batch packs them, which makes these four times as large. */
+static void test_batch_has_room_to_pack_its_text(void **state)
+{
+    enum { ROWS = 4000, ELEMENTS = 500 };
+    static struct made_row made[ROWS];
+    const struct type_node tree[] = {{.type = {.kind = TYPE_ARRAY}, .size = 2},
+                                     {.type = {.kind = TYPE_BIGINT}, .size = 1}};
+    struct fixture *f = *state;
+    struct schema_column *column = &f->duplicate.columns[1];
+    struct buf text = BUF_INIT;
+    struct merge_cursor *cursor;
+    struct vector out;
+    uint32_t rows;
+
+    column->type = tree->type;
+    column->tree = memcpy(malloc(sizeof tree), tree, sizeof tree);
+    column->tree_size = tree->size;
+    for (uint32_t i = 0; i < ELEMENTS; i++)
+        buf_append_str(&text, i == 0 ? "[1" : ",1");
+    buf_append_u8(&text, ']');
+    for (uint32_t i = 0; i < ROWS; i++)
+        made[i] = (struct made_row){(int32_t)i, buf_cstr(&text), false};
+    rowset_maker_write(f->store, &f->duplicate, TABLET, 1, made, &(uint32_t){ROWS}, 1, ROWS);
+    const struct merge_options options = {
+        .schema = &f->duplicate, .columns = &column->id, .column_count = 1};
+
+    assert_int_equal(merge_cursor_open(f->store, TABLET, &(struct merge_input){1, 1}, 1, &options,
+                                       slice_of(NULL, 0), &cursor, NULL),
+                     0);
+    vector_init(&out, column->type);
+    for (uint32_t at = 0; at < ROWS; at += rows) {
+        vector_clear(&out);
+        assert_int_equal(merge_cursor_next(cursor, ROWS, &out, NULL, &rows, NULL), 0);
+        assert_in_range(rows, 1, ROWS - at);
+        assert_in_range(out.bytes_len, rows * ELEMENTS * sizeof(int64_t), MERGE_BATCH_BYTES);
+    }
+    merge_cursor_close(cursor);
+    vector_close(&out);
+    buf_close(&text);
+}
+
 /* Merges then hold only excerpts of blocks. */
 static int limit_memory(void **state)
 {
@@ -563,6 +604,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_prefetching_follows_the_range, setup, teardown),
         cmocka_unit_test_setup_teardown(test_short_rows_of_a_wide_table_are_read_many_at_a_time,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(test_batch_has_room_to_pack_its_text, setup, teardown),
     };
     const struct CMUnitTest with_excerpts[] = {
         cmocka_unit_test_setup_teardown(test_random_unique, setup, teardown),
