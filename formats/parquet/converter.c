@@ -202,7 +202,9 @@ int converter_open(const struct converter_options *options, struct converter **c
         free(c);
         return err;
     }
-    if ((err = charge(c, CONVERTER_MEMORY_MIN, msg)) != 0 || (err = start(c, msg)) != 0)
+    c->limit = CONVERTER_MEMORY_MIN;
+    /* An early one is charged once it has input, so that an upload neither waits for memory nor holds it. */
+    if ((!options->is_early && (err = charge(c, c->limit, msg)) != 0) || (err = start(c, msg)) != 0)
         converter_close(c);
     else
         *converter = c;
@@ -350,8 +352,11 @@ static int exchange(struct converter *c, struct slice *input, uint8_t *out, size
 int converter_read(struct converter *c, uint8_t *out, size_t cap, size_t *n, struct tg_errmsg *msg)
 {
     TG_CHECK(c->options.mode == CONVERTER_READ && cap > 0);
-    if (c->options.is_early && !c->is_reading)
+    if (c->options.is_early && !c->is_reading) {
+        if (charge(c, c->limit, msg) != 0)
+            return TG_NOMEM;
         (void)send(c->control, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL); /* it may have exited */
+    }
     c->is_reading = true;
     return exchange(c, &(struct slice){0}, out, cap, n, msg);
 }

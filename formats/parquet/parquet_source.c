@@ -98,7 +98,8 @@ static int read_stream(struct load_source *stream, uint8_t *out, size_t cap, uin
          * been killed while it waited, or be of a release that cannot wait. */
         converter_close(p->converter);
         p->converter = NULL;
-        msg->text[0] = '\0';
+        if (msg != NULL)
+            msg->text[0] = '\0';
         err = 0;
     }
     if (err == 0 && p->converter == NULL)

@@ -142,6 +142,26 @@ def test_damaged_files_load_nothing(c):
     assert c.scan("t") == []
 
 
+def test_snappy_is_decoded_by_our_decoder(c):
+    """Arrow's slower one would take over unnoticed, except for its message."""
+    table = {"k": [1], "v": ["abcd" * 20]}
+    good = parquet(table, compression="snappy", use_dictionary=False, write_statistics=False)
+    at = good.index(b"abcd") + 5  # the distance of the copy that repeats these bytes
+    damaged = good[:at] + b"\xff" + good[at + 1 :]
+    tide.assert_load_failed(c.load("t", damaged, PARQUET), "damaged Snappy data")
+
+
+def test_the_early_converter_is_the_only_one(c, tmp_path):
+    """A second one would hide that the first has failed."""
+    modes = tmp_path / "modes"
+    path = c.programs / CONVERTER.name
+    path.unlink()
+    path.write_text(f"#!/bin/sh\necho $1 >>'{modes}'\nexec '{CONVERTER}' \"$@\"\n")
+    path.chmod(0o755)
+    assert c.load_ok("t", parquet({"k": [1], "v": ["a"]}), PARQUET)["NumberLoadedRows"] == 1
+    assert modes.read_text().split() == ["read-later"]
+
+
 def test_memory_is_charged_as_it_grows(c):
     def file(megabytes):  # a few kilobytes, with one page of that size
         values = pa.array(["x" * (1 << 19)] * 2 * megabytes)

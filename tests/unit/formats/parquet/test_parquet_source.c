@@ -14,7 +14,9 @@
 #include <cmocka.h>
 
 #include "common/base/bundle.h"
+#include "common/base/memory_account.h"
 #include "formats/parquet/converter.h"
+#include "formats/parquet/protocol.h"
 #include "tests/lib/test_dir.h"
 
 static char script_path[TEST_PATH_SIZE];
@@ -102,6 +104,28 @@ static void test_a_failed_early_converter_is_replaced_unless_it_has_written(void
     assert_int_equal(convert("exit 2", &space), TG_IO);
 }
 
+static void test_an_early_converter_needs_memory_only_for_its_input(void **state)
+{
+    const struct converter_options early = {
+        .mode = CONVERTER_READ, .file = STDIN_FILENO, .is_early = true};
+    struct memory_budget budget = {
+        .limit = CONVERTER_MEMORY_MIN / 2, .holders = "tests", .advice = "tests"};
+    struct memory_account *account =
+        memory_account_open(&(struct memory_account_options){.budget = &budget});
+    struct converter *converter;
+    uint8_t byte;
+    size_t n;
+
+    (void)state;
+    strcpy(script_path, "/bin/true");
+    memory_account_enter(account);
+    assert_int_equal(converter_open(&early, &converter, NULL), 0);
+    assert_int_equal(converter_read(converter, &byte, 1, &n, NULL), TG_NOMEM);
+    converter_close(converter);
+    memory_account_enter(NULL);
+    memory_account_close(account);
+}
+
 static void test_endless_requests_for_memory_fail(void **state)
 {
     struct spool_space space = {.file_bytes_max = 4};
@@ -145,6 +169,7 @@ int main(void)
         cmocka_unit_test(test_only_status_0_ends_the_stream),
         cmocka_unit_test(test_only_an_idle_node_starts_a_converter_early),
         cmocka_unit_test(test_a_failed_early_converter_is_replaced_unless_it_has_written),
+        cmocka_unit_test(test_an_early_converter_needs_memory_only_for_its_input),
         cmocka_unit_test(test_endless_requests_for_memory_fail),
         cmocka_unit_test(test_spool_limits),
         cmocka_unit_test(test_readers_leave_converters_for_exports),
