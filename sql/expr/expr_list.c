@@ -52,12 +52,15 @@ static struct expr *bind_literal(const struct expr_binder *b, const struct sql_n
     return e;
 }
 
-/* The same for a literal of which at most a chunk exists at a time. A short one is charged to no account:
- * the scan of each tablet binds the list again, and the threads would queue for the account's lock. */
+/* The same for a list's few samples, and for literals of which at most a chunk exists at a time. A short one
+ * is charged to no account: the scan of each tablet binds the list again, and the threads would queue for the
+ * account's lock. */
 static struct expr *bind_briefly(const struct expr_binder *b, const struct sql_node *node)
 {
-    const struct sql_node *value = node->count == 1 ? node->args[0] : node;
+    const struct sql_node *value = node;
 
+    while (value->count == 1)
+        value = value->args[0];
     if (value->len > UNCHARGED_LITERAL_BYTES_MAX)
         return bind_literal(b, node);
     struct memory_account *account = memory_account_enter(NULL);

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "common/base/knob.h"
+#include "common/base/memory_account.h"
 #include "common/catalog/row_key.h"
 #include "sql/expr/expr_node.h"
 #include "sql/expr/expr_ranges.h"
@@ -354,6 +355,32 @@ static void test_other_chains_are_limited(void **state)
     buf_close(&exceeds);
 }
 
+/* Only a short literal is bound outside the account, however it is wrapped. */
+static void test_long_literals_are_charged(void **state)
+{
+    struct memory_budget budget = {.limit = 1 << 19, .holders = "tests", .advice = "tests"};
+    struct memory_account *account =
+        memory_account_open(&(struct memory_account_options){.budget = &budget});
+    struct run r = {.program = expr_program_open(&(struct expr_env){0})};
+    struct buf text = BUF_INIT;
+    struct sql_tree tree;
+
+    (void)state;
+    buf_printf(&text, "'a' IN (CAST(CAST('%*s' AS STRING) AS STRING)", (int)budget.limit, "");
+    for (int i = 0; i < 200; i++)
+        buf_printf(&text, ", '%d'", i);
+    buf_append_u8(&text, ')');
+    assert_int_equal(sql_parse_expression(buf_cstr(&text), NULL, &tree, NULL), 0);
+    memory_account_enter(account);
+    expr_bind_predicate(r.program, tree.root, resolve, &r);
+    assert_int_equal(r.program->err, TG_NOMEM);
+    expr_program_close(r.program);
+    memory_account_enter(NULL);
+    memory_account_close(account);
+    sql_tree_close(&tree);
+    buf_close(&text);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -361,6 +388,7 @@ int main(void)
         cmocka_unit_test(test_alternatives_give_the_plain_result),
         cmocka_unit_test(test_long_conditions_leave_few_nodes),
         cmocka_unit_test(test_other_chains_are_limited),
+        cmocka_unit_test(test_long_literals_are_charged),
     };
 
     return cmocka_run_group_tests(tests, open_columns, close_columns);
