@@ -474,7 +474,9 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
         return f->bind(p, f, args, count);
     if (f->signature[0] == '=' && compares_json(args, count))
         return expr_compare_json(p, f, letter_type(result, common), args, count);
-    const struct type_node *tree = unify_nested(p, f, args, count);
+    if (f->signature[0] == '=')
+        expr_match_nested(p, args, count);
+    const struct type_node *tree = p->err == 0 ? unify_nested(p, f, args, count) : NULL;
     if (p->err != 0)
         return NULL;
     if (f->signature[0] == '=' && compares_nested_as_json(p, args, count))
@@ -562,6 +564,7 @@ static struct expr *apply_with_times(struct expr_program *p, const struct expr_f
 
     if (time == NULL && strcasecmp(name, "nullif") == 0 &&
         (json_key_applies(args[0]->type) || json_key_applies(args[1]->type) ||
+         type_is_nested(args[0]->type) || type_is_nested(args[1]->type) ||
          (args[0]->family == CLASS_EXACT && args[1]->family <= CLASS_REAL)))
         return null_if_equal(p, args);
     if (time == NULL || strcasecmp(name, "field") == 0) /* which compares text in MySQL too */

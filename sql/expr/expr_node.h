@@ -246,6 +246,9 @@ bool expr_reserve_text(struct expr *e, size_t bytes);
 uint8_t *expr_marks(struct expr *e);
 /* The number that a literal with is_bits stands for. Returns any other expression, or NULL, unchanged. */
 struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e);
+/* Prepares the operands of = or IN. A constant gets the type of the nested value that it is compared with, as
+ * in an INSERT. Nested values that still cannot be compared are an error, since their text would differ. */
+void expr_match_nested(struct expr_program *p, struct expr **args, uint32_t count);
 /* Converts nested values to common element types, and returns those. NULL, and no change, if there are none. */
 const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **args,
                                           uint32_t count);

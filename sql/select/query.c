@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/catalog/declared_type.h"
+#include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
 #include "sql/expr/sql_parse.h"
 #include "sql/select/join.h"
@@ -207,7 +208,7 @@ static void unify_columns(struct source *s, const struct select_plan *plan)
             to->type.kind == 0 || to->mysql_form == from->mysql_form ? from->mysql_form : 0;
         to->zones |= from->zones;
         to->is_computed |= from->is_computed;
-        to->tree = to->type.kind == 0 || to->tree == from->tree ? from->tree : NULL;
+        to->tree = to->type.kind == 0 || type_tree_equal(to->tree, from->tree) ? from->tree : NULL;
         to->type = to->type.kind == 0 ? from->type : expr_common_type(to->type, from->type);
         if (mixes_uuid && to->declared != NULL)
             to->type = (struct column_type){.kind = TYPE_STRING};

@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A nested value equals the literal that inserted it, wherever the comparison is evaluated."""
+
+import pytest
+
+import tide
+
+COLUMNS = """k INT, s STRUCT<a:INT,b:STRING>, ts ARRAY<DATETIME(6)>, ds ARRAY<DATE>,
+    m MAP<INT,STRUCT<q:INT>>, ns ARRAY<DECIMAL(5,2)>, bs ARRAY<BOOLEAN>, texts ARRAY<STRING>"""
+ROWS = """(1, {2, 'y'}, ['2026-01-02 03:04:05'], ['2026-01-02'], {1: {2}, 3: {4}}, [1.5], [true],
+        ['1']),
+    (2, {3, NULL}, [], [], {}, [2], [false], ['x'])"""
+LONG_LIST = ", ".join(
+    f"""'["{year}-01-02 03:04:05"]', '[{year}.5]' """ for year in range(1700, 2100)
+)
+
+
+@pytest.fixture(scope="module")
+def c():
+    with tide.Cluster(coordinator=tide.WAIT_VISIBLE) as cluster:
+        cluster.sql("CREATE DATABASE d")
+        for table in "t", "indexed":
+            cluster.create_table(table, COLUMNS, "UNIQUE")
+        for column in "s", "ts":
+            cluster.sql(f"CREATE INDEX by_{column} ON d.indexed ({column})")
+        for table in "t", "indexed":
+            cluster.sql(f"INSERT INTO d.{table} VALUES {ROWS}")
+        yield cluster
+
+
+def keys(c, query):
+    return [row[0] for row in c.sql(f"{query} ORDER BY k")["data"]]
+
+
+@pytest.mark.parametrize(
+    ("condition", "expected"),
+    [
+        ("s = {2, 'y'}", [1]),
+        ("{2, 'y'} <=> s", [1]),
+        ("s != {2, 'y'}", [2]),
+        ("s = struct('2', 'y')", [1]),
+        ("s = named_struct('b', 'y', 'a', 2)", [1]),
+        ("s = named_struct('a', 3)", [2]),
+        ("s IN ({2, 'y'}, {3, NULL}, {4, 'y'})", [1, 2]),
+        ("nullif(s, {2, 'y'}) IS NULL", [1]),
+        ("CASE s WHEN {2, 'y'} THEN true ELSE false END", [1]),
+        ("s = named_struct('a', k + 1, 'b', 'y')", [1]),
+        ("ts = ['2026-01-02 03:04:05']", [1]),
+        ("ts = ['2026-01-02T04:04:05+01:00']", [1]),
+        ("""ts = '["2026-01-02 03:04:05"]'""", [1]),
+        pytest.param(f"ts IN ({LONG_LIST})", [1], id="long list"),
+        ("ts = []", [2]),
+        ("ds = ['2026-1-2']", [1]),
+        ("ds = [TIMESTAMP '2026-01-02 10:00:00']", []),
+        ("m = {3: {4}, 1: {2}}", [1]),
+        ("ns = ['1.5']", [1]),
+        ("ns = [1.501]", []),
+        ("ns = '[1.501]'", []),
+        ("bs = [2]", []),
+        ("texts = [1]", [1]),
+    ],
+)
+def test_comparison(c, condition, expected):
+    for table in "t", "indexed":
+        assert keys(c, f"SELECT k FROM d.{table} WHERE {condition}") == expected
+    assert keys(c, f"SELECT k FROM (SELECT k, {condition} AS ok FROM d.t) x WHERE ok") == expected
+    both = "SELECT * FROM d.t UNION SELECT * FROM d.indexed LIMIT 9"
+    assert keys(c, f"SELECT k FROM ({both}) x WHERE {condition}") == expected
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        "s = {k, 'y'}",
+        "s = {2}",
+        "s = {2.5, 'y'}",
+        "s = [2]",
+        "ts = ['soon']",
+        "ns = texts",
+        "s = {k, NULL}",
+        "[NULL] = s",
+        "coalesce(s, {0, ''}) = {2, 'y'}",
+    ],
+)
+def test_values_that_cannot_be_compared_are_refused(c, condition):
+    refusal = c.sql(f"DELETE FROM d.t WHERE NOT ({condition})", fails=True)
+    assert "could not compare " in refusal
+    assert keys(c, "SELECT k FROM d.t") == [1, 2]
+
+
+def test_computed_value_is_compared_with_json(c):
+    query = "SELECT k FROM (SELECT k, if(k > 0, s, NULL) AS s FROM d.t) x WHERE s = "
+    assert "compare it with its JSON text" in c.sql(query + "{2, 'y'}", fails=True)
+    assert keys(c, query + """'{"b": "y", "a": 2}'""") == [1]
+
+
+def test_delete_keeps_the_equal_row(c):
+    c.create_table("kept", COLUMNS, "UNIQUE")
+    c.sql(f"INSERT INTO d.kept VALUES {ROWS}")
+    c.sql("DELETE FROM d.kept WHERE s != {2, 'y'}")
+    assert keys(c, "SELECT k FROM d.kept") == [1]
