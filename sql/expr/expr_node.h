@@ -153,7 +153,8 @@ struct expr {
     bool has_instant;    /* a DATETIME that may stem from an instant, in the program's zone */
     bool is_timestamp;   /* a TIMESTAMP column, or a choice that includes one */
     bool trims_fraction; /* as text, it has no fraction of only zeros */
-    const char *name;    /* see expr_name_input; may be NULL */
+    bool has_parsed_times; /* a nested literal whose times were read in the program's zone */
+    const char *name;      /* see expr_name_input; may be NULL */
     /* If not 0, the node is a set or a conversion of one: `column` has this many rows in every batch. */
     uint32_t set_rows;
     uint32_t depth;
@@ -186,6 +187,7 @@ struct expr_program {
     bool refuses_text_folding; /* binding then takes time in proportion to the expression */
     struct expr *newest;       /* owns all nodes, through `older` */
     bool tracks_losses, refuses_losses, is_strict, allows_empty, refuses_ambiguous_comparisons;
+    uint64_t padding_bytes; /* that constants have gained as NULL fields, even if since discarded */
     uint64_t searches;
     uint32_t nodes; /* without those of the operands of long chains */
     uint32_t chained_terms;
@@ -246,6 +248,10 @@ bool expr_reserve_text(struct expr *e, size_t bytes);
 uint8_t *expr_marks(struct expr *e);
 /* The number that a literal with is_bits stands for. Returns any other expression, or NULL, unchanged. */
 struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e);
+/* In a type tree: that of NULL, or of the elements of an empty value. It matches any type. */
+enum { EXPR_UNKNOWN_KIND = 0 };
+/* Whether a nested value is a constant, or is written out, as [a, b] is. */
+bool expr_is_nested_literal(const struct expr *e);
 /* Prepares the operands of = or IN. A constant gets the type of the nested value that it is compared with, as
  * in an INSERT. Nested values that still cannot be compared are an error, since their text would differ. */
 void expr_match_nested(struct expr_program *p, struct expr **args, uint32_t count);

@@ -8,20 +8,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
-#include <sys/param.h>
 
 #include "common/base/ascii.h"
 #include "common/base/json.h"
-#include "common/base/utf8.h"
 #include "common/types/packed.h"
 #include "common/types/packed_text.h"
 #include "common/types/type_reshape.h"
 #include "common/types/type_widen.h"
 #include "sql/expr/expr_node.h"
 
-/* ---- Types. A node of kind 0 is the element of an empty value, or NULL; it matches any type. ---- */
-
-enum { UNKNOWN_KIND = 0 };
+/* ---- Types ---- */
 
 static struct type_node *node_at(const struct buf *tree, size_t offset)
 {
@@ -40,8 +36,8 @@ static bool merge(const struct type_node *a, const struct type_node *b, struct b
     const size_t start = out->len;
     struct type_node node = *a;
 
-    if (a->type.kind == UNKNOWN_KIND || b->type.kind == UNKNOWN_KIND) {
-        const struct type_node *known = a->type.kind == UNKNOWN_KIND ? b : a;
+    if (a->type.kind == EXPR_UNKNOWN_KIND || b->type.kind == EXPR_UNKNOWN_KIND) {
+        const struct type_node *known = a->type.kind == EXPR_UNKNOWN_KIND ? b : a;
 
         buf_append(out, known, known->size * sizeof *known);
         return true;
@@ -276,125 +272,9 @@ const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **
     return result;
 }
 
-/* ---- Comparing values ---- */
-
-static bool has_kind(const struct type_node *tree, uint8_t kind)
+bool expr_is_nested_literal(const struct expr *e)
 {
-    for (uint32_t i = 0; i < tree->size; i++)
-        if (tree[i].type.kind == kind)
-            return true;
-    return false;
-}
-
-/* Returns the constant as a column of the type `tree` would store it, unless that would change its value.
- * Text stays text, because all parts of a long list must be compared in the same way. */
-static struct expr *as_stored(struct expr_program *p, struct expr *e, const struct type_node *tree)
-{
-    const struct type_rules rules = {.zone = p->env.zone, .notes_rounding = true, .tree = tree};
-    const struct expr_value given = expr_constant(e);
-    struct buf text = BUF_INIT, packed = BUF_INIT;
-    const bool is_nested = e->tree != NULL;
-
-    if (given.state != EXPR_VALUE)
-        return e;
-    if (is_nested)
-        packed_print(given.s, &text);
-    else
-        buf_append(&text, given.s.data, given.s.len);
-    if (text.err == 0 && type_parse_nested(buf_slice(&text), &rules, &packed) == TYPE_PARSED &&
-        packed.err == 0) {
-        buf_clear(&text);
-        if (!is_nested)
-            packed_print(buf_slice(&packed), &text);
-        e = expr_literal(p, is_nested ? tree->type : EXPR_TYPE(STRING),
-                         &(struct expr_value){.s = buf_slice(is_nested ? &packed : &text)});
-        if (e != NULL && is_nested)
-            e->tree = tree;
-    }
-    if (text.err != 0 || packed.err != 0)
-        expr_no_memory(p);
-    buf_close(&text);
-    buf_close(&packed);
-    return e;
-}
-
-/* Whether the types have the same fields, and their elements a common type that keeps their meaning. Exact
- * and real numbers have one. */
-static bool are_comparable(const struct type_node *a, const struct type_node *b)
-{
-    if (a->type.kind == UNKNOWN_KIND || b->type.kind == UNKNOWN_KIND)
-        return true;
-    if (!type_is_nested(a->type) && !type_is_nested(b->type))
-        return MAX(expr_class_of(a->type), CLASS_REAL) == MAX(expr_class_of(b->type), CLASS_REAL);
-    uint32_t i = 1, k = 1;
-
-    for (; a->type.kind == b->type.kind && i < a->size && k < b->size;
-         i += a[i].size, k += b[k].size)
-        if (strcasecmp(a[i].name, b[k].name) != 0 || !are_comparable(&a[i], &b[k]))
-            return false;
-    return i > 1 && i == a->size && k == b->size;
-}
-
-static void print_type(const struct expr *e, struct buf *out)
-{
-    enum { SHOWN_BYTES = 100 };
-
-    if (has_kind(e->tree, UNKNOWN_KIND))
-        type_print_name(e->type, out);
-    else
-        type_tree_print(e->tree, out);
-    out->len = utf8_prefix_len(out->data, out->len, SHOWN_BYTES);
-}
-
-static void check_comparable(struct expr_program *p, const struct expr *model, const struct expr *e)
-{
-    struct buf x = BUF_INIT, y = BUF_INIT;
-
-    /* Without element types, nothing says which field a position is, or whether text stands for a time. */
-    if (e->tree == NULL && type_is_nested(e->type) && model->is_constant &&
-        (has_kind(model->tree, TYPE_STRUCT) || has_kind(model->tree, TYPE_STRING)))
-        expr_fail(p, TG_INVALID,
-                  "could not compare a literal with a computed %s, which has no element types; "
-                  "compare it with its JSON text, or where it is computed",
-                  type_schema_name(e->type));
-    if (e->tree == NULL || are_comparable(model->tree, e->tree))
-        return;
-    print_type(model, &x);
-    print_type(e, &y);
-    if (buf_cstr(&x) == NULL || buf_cstr(&y) == NULL)
-        expr_no_memory(p);
-    else
-        expr_fail(
-            p, TG_INVALID,
-            "could not compare %s with %s: their fields or the types of their elements differ; "
-            "write a value that fits the column, or compare their elements",
-            buf_cstr(&x), buf_cstr(&y));
-    buf_close(&x);
-    buf_close(&y);
-}
-
-void expr_match_nested(struct expr_program *p, struct expr **args, uint32_t count)
-{
-    const struct expr *model = NULL; /* the first with element types, preferably no constant */
-
-    for (uint32_t i = 0; i < count; i++)
-        if (args[i]->tree != NULL &&
-            (model == NULL || (model->is_constant && !args[i]->is_constant)))
-            model = args[i];
-    if (model == NULL)
-        return;
-    const bool converts = !model->is_constant && !has_kind(model->tree, UNKNOWN_KIND);
-
-    for (uint32_t i = 0; i < count && p->err == 0; i++) {
-        struct expr *e = args[i];
-        const bool is_text = e->family == CLASS_TEXT && !type_is_document(e->type);
-
-        if (converts && e->is_constant && !e->has_losses &&
-            (is_text || (e->tree != NULL && !type_tree_equal(e->tree, model->tree))))
-            args[i] = as_stored(p, e, model->tree);
-        if (p->err == 0 && p->refuses_ambiguous_comparisons)
-            check_comparable(p, model, args[i]);
-    }
+    return e->tree != NULL && (e->is_constant || e->function == &BUILD);
 }
 
 /* ---- Reading values ---- */
@@ -532,9 +412,9 @@ static struct expr *as_element(struct expr_program *p, struct expr *value,
 {
     if (type_is_nested(node->type))
         return expr_fail(p, TG_UNSUPPORTED, "searching for a nested element is not supported");
-    if (node->type.kind != UNKNOWN_KIND)
+    if (node->type.kind != EXPR_UNKNOWN_KIND)
         value = expr_assign(p, value, node->type, true);
-    return node->type.kind == UNKNOWN_KIND || type_is_bytes(node->type)
+    return node->type.kind == EXPR_UNKNOWN_KIND || type_is_bytes(node->type)
                ? expr_cast(p, value, EXPR_TYPE(STRING))
                : value;
 }
@@ -580,7 +460,7 @@ static struct expr *bind_element(struct expr_program *p, const struct expr_funct
             expr_literal(p, EXPR_TYPE(STRING), &(struct expr_value){.s = slice_str(element->name)});
     }
     struct expr *e = expr_call(
-        p, f, element->type.kind != UNKNOWN_KIND ? element->type : EXPR_TYPE(STRING), args, 2);
+        p, f, element->type.kind != EXPR_UNKNOWN_KIND ? element->type : EXPR_TYPE(STRING), args, 2);
     if (e != NULL && type_is_nested(element->type))
         e->tree = element;
     return e;

@@ -61,7 +61,8 @@ static bool may_parse_offset(const struct expr *e)
 
 static bool uses_time(const struct expr *e)
 {
-    bool uses = e->function != NULL && (e->function->uses_time || may_parse_offset(e));
+    bool uses = e->has_parsed_times ||
+                (e->function != NULL && (e->function->uses_time || may_parse_offset(e)));
 
     for (uint32_t i = 0; i < e->count && !uses; i++)
         uses = uses_time(e->args[i]);

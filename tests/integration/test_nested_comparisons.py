@@ -49,6 +49,7 @@ def keys(c, query):
         ("ts = ['2026-01-02T04:04:05+01:00']", [1]),
         ("""ts = '["2026-01-02 03:04:05"]'""", [1]),
         pytest.param(f"ts IN ({LONG_LIST})", [1], id="long list"),
+        ("s = if(false, {2, 'y'}, NULL)", []),
         ("ts = []", [2]),
         ("ds = ['2026-1-2']", [1]),
         ("ds = [TIMESTAMP '2026-01-02 10:00:00']", []),
@@ -89,9 +90,31 @@ def test_values_that_cannot_be_compared_are_refused(c, condition):
 
 
 def test_computed_value_is_compared_with_json(c):
-    query = "SELECT k FROM (SELECT k, if(k > 0, s, NULL) AS s FROM d.t) x WHERE s = "
-    assert "compare it with its JSON text" in c.sql(query + "{2, 'y'}", fails=True)
-    assert keys(c, query + """'{"b": "y", "a": 2}'""") == [1]
+    computed = "SELECT k, if(k > 0, s, NULL) AS s, if(k > 0, ts, NULL) AS ts FROM d.t"
+    query = f"SELECT k FROM ({computed}) x WHERE "
+    for refused in (
+        "s = {2, 'y'}",
+        "s = {k + 1, 'y'}",
+        "ts IN ([], ['2026-01-02 03:04:05'])",
+        "ts = [TIMESTAMP '2026-01-02 03:04:05']",
+    ):
+        assert "the JSON text that SELECT prints" in c.sql(query + refused, fails=True)
+    assert keys(c, query + """s = '{"b": "y", "a": 2}'""") == [1]
+    assert keys(c, query + "ts = []") == [2]
+
+
+def test_index_cannot_depend_on_the_readers_zone(c):
+    statement = "CREATE INDEX zoned ON d.t ((if(ts = ['2026-01-02T03:04:05Z'], 1, 0)))"
+    assert "time zones" in c.sql(statement, fails=True)
+
+
+def test_omitted_fields_are_limited(c):
+    fields = ", ".join(f"field_{i}:INT" for i in range(500))
+    c.create_table("wide", f"k INT, a ARRAY<STRUCT<{fields}>>")
+    c.sql("INSERT INTO d.wide VALUES (1, '[{}]')")
+    query = "SELECT k FROM d.wide WHERE a IN ('[]'{})"
+    assert keys(c, query.format(", '[{}]'" * 20)) == [1]
+    assert "more than 8 MiB" in c.sql(query.format(", '[{}]'" * 10_000), fails=True)
 
 
 def test_delete_keeps_the_equal_row(c):
