@@ -7,6 +7,7 @@ Environment:
     TIDEGATE_OLDEST_BIN    the same for the oldest release whose data this one opens
 """
 
+import fcntl
 import os
 import shutil
 import subprocess
@@ -34,6 +35,14 @@ def level_of(release):
 
 def build_release(release):
     top = Path(os.environ.get("TIDEGATE_RELEASES_DIR") or tide.SOURCE, f"build-{release}")
+    top.mkdir(parents=True, exist_ok=True)
+    with (top / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # parallel tests would damage each other's build
+        build_in(top, release)
+    return top / "bin"
+
+
+def build_in(top, release):
     source = top / "source"
     if not source.exists():
         archive = subprocess.run(
@@ -54,7 +63,6 @@ def build_release(release):
         options += ["-DCMAKE_BUILD_TYPE=None", "-DPARQUET=OFF"]
     subprocess.run(["cmake", "-S", source, "-B", top, "-G", "Ninja", *options], check=True)
     subprocess.run(["cmake", "--build", top, "--target", "programs"], check=True)
-    return top / "bin"
 
 
 def programs(release=RELEASE):

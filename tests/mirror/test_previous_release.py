@@ -13,6 +13,8 @@ from mirrored import Mirrored
 from test_copy import RANGE_ROWS, kill, table_ids
 from test_mirror import ALL_TYPES, VALUES, literal, mirrored
 
+pytestmark = pytest.mark.timeout(1800)  # the first run builds the releases
+
 TABLES = """CREATE TYPE mood AS ENUM ('sad');
     CREATE TABLE t (k int PRIMARY KEY, a int[], at timestamptz, day date, ssn text, e mood, l mood[]);
     CREATE TABLE p (k int PRIMARY KEY, a text[]) PARTITION BY RANGE (k);
