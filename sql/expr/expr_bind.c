@@ -474,12 +474,14 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
         return f->bind(p, f, args, count);
     if (f->signature[0] == '=' && compares_json(args, count))
         return expr_compare_json(p, f, letter_type(result, common), args, count);
-    if (f->signature[0] == '=')
+    const bool as_json = f->signature[0] == '=' && compares_nested_as_json(p, args, count);
+
+    if (f->signature[0] == '=' && p->err == 0)
         expr_match_nested(p, args, count);
     const struct type_node *tree = p->err == 0 ? unify_nested(p, f, args, count) : NULL;
     if (p->err != 0)
         return NULL;
-    if (f->signature[0] == '=' && compares_nested_as_json(p, args, count))
+    if (as_json)
         return expr_compare_json(p, f, letter_type(result, common), args, count);
     if (f->signature[0] == '=')
         convert_comparison(p, args, count);
