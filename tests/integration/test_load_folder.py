@@ -105,6 +105,19 @@ def test_another_part_of_a_folders_file_loads_only_by_its_name(c):
     assert inbox.rows() == [(1, 0), (2, 1)]
 
 
+def test_file_that_was_loaded_in_parts_is_not_reverted_in_part(c):
+    inbox = Inbox(c, privileges="LOAD_PRIV, ALTER_PRIV")
+    path = inbox.put("d1.csv", csv((1, 0), (2, 1)))
+    inbox.run("load", path, "--where", "v = 0")
+    inbox.run("load", inbox.put("d2.csv", csv((3, 3))))
+    inbox.run("load", path, "--where", "v = 1", "--force")
+    refusal = inbox.run("revert", "--file=d1.csv", status=1)
+    assert "in parts, such as versions 1 and 3" in refusal and len(inbox.rows()) == 3
+    inbox.run("revert", "--version=1")
+    assert "reverts version 3" in inbox.run("revert", "--file=d1.csv")
+    assert inbox.rows() == [(3, 3)]
+
+
 def test_wider_condition_replaces_the_loads_of_a_folder_but_not_its_copies(c):
     inbox = Inbox(c, DUPLICATE, "LOAD_PRIV, ALTER_PRIV")
     for name, day in ("d1.csv", 1), ("d1 (1).csv", 1), ("d2.csv", 2):

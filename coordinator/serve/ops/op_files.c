@@ -158,17 +158,32 @@ struct search {
     uint64_t files;         /* that this version has loaded, as far as they are visited */
     bool is_found, is_done; /* this version has the file; all its entries are visited */
     bool is_imported;
+    struct loaded_file file;
+    version_t other_part; /* an earlier version that has other rows of the same file */
     struct timeline_scan scan;
 };
+
+/* Returns whether to go on. Only a forced load can add a part to a known file, so others need no search. */
+static bool visit_for_part(struct search *search, const struct instant *entry)
+{
+    const struct table *table = table_of(search->call);
+
+    if (table != NULL && strcmp(entry->file.name, search->name) == 0 &&
+        digest_equal(&entry->file.digest, &search->file.digest) &&
+        entry->file.selection != search->file.selection &&
+        file_list_state(table, entry) == FILE_LOADED)
+        search->other_part = entry->tables[0].version;
+    search->is_done = !search->file.is_forced || search->other_part != 0;
+    return !search->is_done;
+}
 
 static bool visit_for_name(void *data, const struct instant *entry)
 {
     struct search *search = data;
     const bool is_other_version = entry->tables[0].version != search->version;
 
-    search->is_done = search->is_found && is_other_version;
-    if (search->is_done)
-        return false;
+    if (search->is_found && is_other_version)
+        return visit_for_part(search, entry);
     if (is_other_version) {
         search->version = entry->tables[0].version;
         search->files = 0;
@@ -178,6 +193,7 @@ static bool visit_for_name(void *data, const struct instant *entry)
     search->files++;
     if (strcmp(entry->file.name, search->name) == 0) {
         search->is_found = true;
+        search->file = entry->file;
         search->is_imported = entry->file.state != FILE_LOADED && entry->file.state != FILE_EMPTY;
     }
     return true;
@@ -207,6 +223,12 @@ static int check_found(const struct search *search, struct tg_errmsg *msg)
                        " of table %s loaded %" PRIu64 " files at once; revert that version, and "
                        "load the others again",
                        search->name, search->version, table, search->files);
+    if (search->other_part != 0)
+        return tg_fail(msg, TG_REFUSED,
+                       "could not revert file \"%.255s\": table %s loaded it in parts, such as "
+                       "versions %" PRIu64 " and %" PRIu64 "; revert each part by its version, "
+                       "which tidegate files shows",
+                       search->name, table, search->other_part, search->version);
     return 0;
 }
 
