@@ -394,7 +394,9 @@ static const struct type_node *unify_nested(struct expr_program *p, const struct
     for (uint32_t i = 0; i < count; i++)
         if (strchr("=co", parameter(f->signature, i, count)) != NULL)
             chosen[found++] = args[i];
-    const struct type_node *tree = expr_unify_nested(p, chosen, found);
+    if (f->signature[0] != '=')
+        expr_match_choices(p, chosen, found);
+    const struct type_node *tree = p->err == 0 ? expr_unify_nested(p, chosen, found) : NULL;
     for (uint32_t i = count; i-- > 0;)
         if (strchr("=co", parameter(f->signature, i, count)) != NULL)
             args[i] = chosen[--found];
@@ -472,7 +474,9 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
         return NULL;
     if (f->bind != NULL)
         return f->bind(p, f, args, count);
-    if (f->signature[0] == '=' && compares_json(args, count))
+    if (f->signature[0] == '=' && p->refuses_ambiguous_comparisons)
+        expr_check_nested_beside_text(p, args, count);
+    if (f->signature[0] == '=' && p->err == 0 && compares_json(args, count))
         return expr_compare_json(p, f, letter_type(result, common), args, count);
     const bool as_json = f->signature[0] == '=' && compares_nested_as_json(p, args, count);
 

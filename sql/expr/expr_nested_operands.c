@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Prepares the ARRAY, MAP and STRUCT operands of = and IN.
+/* Prepares the ARRAY, MAP and STRUCT operands of = and IN, and of choices such as coalesce.
  *
  * Operands without a common type are compared as text, where {2, 'y'} has other field names than the column
  * that it was inserted into, and a time has other digits. So a constant first gets the type of the value that
@@ -133,31 +133,67 @@ static void check_comparable_as_json(struct expr_program *p, const struct expr *
                   type_schema_name(computed->type));
 }
 
+/* Whether a literal such as {1, 'x'} has left its fields without names of their own. */
+static bool has_unnamed_fields(const struct expr *e)
+{
+    for (uint32_t i = 1; expr_is_nested_literal(e) && i < e->tree->size; i++)
+        if (strcmp(e->tree[i].name, EXPR_FIELD_PREFIX "1") == 0)
+            return true;
+    return false;
+}
+
+void expr_check_nested_beside_text(struct expr_program *p, struct expr *const *args, uint32_t count)
+{
+    const struct expr *text = NULL;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (args[i]->family == CLASS_TEXT && !type_is_nested(args[i]->type) &&
+            (!args[i]->is_constant || type_is_document(args[i]->type)))
+            text = args[i];
+    for (uint32_t i = 0; text != NULL && i < count && p->err == 0; i++)
+        if (args[i]->tree != NULL &&
+            (has_kind(args[i]->tree, TYPE_DATETIME) || has_unnamed_fields(args[i])))
+            expr_fail(p, TG_INVALID,
+                      "could not compare %s with a nested value that has times or unnamed fields, "
+                      "because that has several forms as text; CAST it to JSON, or compare its "
+                      "elements",
+                      type_schema_name(text->type));
+}
+
+/* Returns the first argument with element types, preferably no constant, or NULL. */
+static const struct expr *find_model(struct expr *const *args, uint32_t count)
+{
+    const struct expr *model = NULL;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (args[i]->tree != NULL &&
+            (model == NULL || (model->is_constant && !args[i]->is_constant)))
+            model = args[i];
+    return model;
+}
+
+static bool can_convert(const struct expr *e, const struct expr *model)
+{
+    return e->is_constant && !e->has_losses && expr_constant(e).state == EXPR_VALUE &&
+           !model->is_constant && !has_kind(model->tree, EXPR_UNKNOWN_KIND);
+}
+
 void expr_match_nested(struct expr_program *p, struct expr **args, uint32_t count)
 {
-    const struct expr *model = NULL;    /* the first with element types, preferably no constant */
-    const struct expr *computed = NULL; /* a nested value without them */
+    const struct expr *model = find_model(args, count);
+    const struct expr *computed = NULL; /* a nested value without element types */
 
-    for (uint32_t i = 0; i < count; i++) {
-        const struct expr *e = args[i];
-
-        if (e->tree == NULL && type_is_nested(e->type))
-            computed = e;
-        else if (e->tree != NULL && (model == NULL || (model->is_constant && !e->is_constant)))
-            model = e;
-    }
-    if (model == NULL)
-        return;
-    const bool converts = !model->is_constant && !has_kind(model->tree, EXPR_UNKNOWN_KIND);
-
-    for (uint32_t i = 0; i < count && p->err == 0; i++) {
+    for (uint32_t i = 0; i < count; i++)
+        if (args[i]->tree == NULL && type_is_nested(args[i]->type))
+            computed = args[i];
+    for (uint32_t i = 0; model != NULL && i < count && p->err == 0; i++) {
         struct expr *e = args[i];
         const bool is_text = e->family == CLASS_TEXT && !type_is_document(e->type);
 
         if (e->is_constant && expr_constant(e).state != EXPR_VALUE)
             continue;
-        if (converts && e->is_constant && !e->has_losses &&
-            (is_text || (e->tree != NULL && !type_tree_equal(e->tree, model->tree))))
+        if ((is_text || (e->tree != NULL && !type_tree_equal(e->tree, model->tree))) &&
+            can_convert(e, model))
             args[i] = e = as_stored(p, e, model->tree);
         if (p->err != 0 || !p->refuses_ambiguous_comparisons || e->tree == NULL)
             continue;
@@ -165,4 +201,14 @@ void expr_match_nested(struct expr_program *p, struct expr **args, uint32_t coun
         if (computed != NULL)
             check_comparable_as_json(p, computed, e);
     }
+}
+
+void expr_match_choices(struct expr_program *p, struct expr **args, uint32_t count)
+{
+    const struct expr *model = find_model(args, count);
+
+    for (uint32_t i = 0; model != NULL && i < count && p->err == 0; i++)
+        if (args[i]->tree != NULL && can_convert(args[i], model) &&
+            !are_comparable(model->tree, args[i]->tree))
+            args[i] = as_stored(p, args[i], model->tree);
 }

@@ -250,11 +250,20 @@ uint8_t *expr_marks(struct expr *e);
 struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e);
 /* In a type tree: that of NULL, or of the elements of an empty value. It matches any type. */
 enum { EXPR_UNKNOWN_KIND = 0 };
+/* The fields of {1, 'x'} are named by this and their positions, as in Doris. */
+#define EXPR_FIELD_PREFIX "col"
 /* Whether a nested value is a constant, or is written out, as [a, b] is. */
 bool expr_is_nested_literal(const struct expr *e);
 /* Prepares the operands of = or IN. A constant gets the type of the nested value that it is compared with, as
  * in an INSERT. Nested values that still cannot be compared are an error, since their text would differ. */
 void expr_match_nested(struct expr_program *p, struct expr **args, uint32_t count);
+/* Converts constants in the same way among the values that a function such as coalesce chooses from, if their
+ * common type would otherwise be text. */
+void expr_match_choices(struct expr_program *p, struct expr **args, uint32_t count);
+/* Fails if = or IN has JSON, or text that is not constant, beside a nested value that it could spell in
+ * another way. */
+void expr_check_nested_beside_text(struct expr_program *p, struct expr *const *args,
+                                   uint32_t count);
 /* Converts nested values to common element types, and returns those. NULL, and no change, if there are none. */
 const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **args,
                                           uint32_t count);

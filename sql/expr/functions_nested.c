@@ -186,7 +186,7 @@ static bool append_fields(struct expr_program *p, struct expr **args, uint32_t c
         const size_t at = tree->len;
         char name[NAME_BYTES];
 
-        snprintf(name, sizeof name, "col%u", i + 1);
+        snprintf(name, sizeof name, EXPR_FIELD_PREFIX "%u", i + 1);
         if (step == 2) {
             const bool is_text = args[i]->is_constant && args[i]->family == CLASS_TEXT;
             const struct slice text = is_text ? expr_constant(args[i]).s : slice_str("");

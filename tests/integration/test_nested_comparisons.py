@@ -59,6 +59,15 @@ def keys(c, query):
         ("ns = '[1.501]'", []),
         ("bs = [2]", []),
         ("texts = [1]", [1]),
+        ("coalesce(s, {0, ''}) = {2, 'y'}", [1]),
+        ("if(k = 1, s, {3, NULL}) = s", [1, 2]),
+        ("ifnull(ts, ['2020-01-01']) = ['2026-01-02 03:04:05']", [1]),
+        ("CASE k WHEN 2 THEN ['2026-1-2'] ELSE ds END = ['2026-01-02']", [1, 2]),
+        ("if(k = 1, ns, [1.501]) = [1.501]", [2]),
+        ("if(k = 1, ds, ['soon'])[1] = 'soon'", [2]),
+        ("CAST(s AS JSON) = named_struct('b', 'y', 'a', 2)", [1]),
+        ("CAST(ts AS JSON) = CAST(ts AS JSON)", [1, 2]),
+        ("CAST(texts AS JSON) = ['x']", [2]),
     ],
 )
 def test_comparison(c, condition, expected):
@@ -80,7 +89,11 @@ def test_comparison(c, condition, expected):
         "ns = texts",
         "s = {k, NULL}",
         "[NULL] = s",
-        "coalesce(s, {0, ''}) = {2, 'y'}",
+        "coalesce(s, {k, ''}) = {2, 'y'}",
+        "CAST(s AS JSON) = {2, 'y'}",
+        "CAST(s AS STRING) IN ({2, 'y'}, {3, NULL})",
+        """ts = CAST('["2026-01-02 03:04:05"]' AS JSON)""",
+        """ts = concat('["2026-01-02 03:04:0', k + 4, '"]')""",
     ],
 )
 def test_values_that_cannot_be_compared_are_refused(c, condition):
@@ -101,6 +114,11 @@ def test_computed_value_is_compared_with_json(c):
         assert "the JSON text that SELECT prints" in c.sql(query + refused, fails=True)
     assert keys(c, query + """s = '{"b": "y", "a": 2}'""") == [1]
     assert keys(c, query + "ts = []") == [2]
+
+
+def test_chosen_constant_has_the_columns_fields(c):
+    rows = c.sql("SELECT if(k = 1, s, {0, ''}) FROM d.t ORDER BY k")["data"]
+    assert rows == [['{"a":2,"b":"y"}'], ['{"a":0,"b":""}']]
 
 
 def test_index_cannot_depend_on_the_readers_zone(c):
