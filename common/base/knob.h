@@ -69,6 +69,7 @@
     X(BLOCK_ROWS, 2, 256)              /* rows take another block */                        \
     X(SAMPLE_BLOCKS, 1, 4)             /* a get decodes only a piece of a block index */    \
     X(SHORT_SPAN_ROWS, 1, 4)           /* a merge copies rows together */                   \
+    X(DEFERRED_BYTES_MIN, 1, 64)       /* a nested column reaches Arrow as it is stored */  \
     X(MERGE_BLOCK_BYTES, 1, 16384)     /* a merge holds only excerpts of blocks */          \
     X(FLUSH_ROWSETS_MAX, 2, 8)         /* a flush leaves rowsets for the next */            \
     X(BATCH_ROWSET_ROWS, 1, 4)         /* a flush merges instead of sorting */              \

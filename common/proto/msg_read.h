@@ -346,7 +346,9 @@ RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
     /* Otherwise nested values are sent and hashed as text, as releases before level 6 have them. */         \
     F(ADDED(BOOL), takes_packed)                                                                             \
     /* The rows are only printed, so nested values that are stored as text need not be packed. */            \
-    F(ADDED(BOOL), keeps_text)
+    F(ADDED(BOOL), keeps_text)                                                                               \
+    /* Batches become Arrow as they are, so they may have the deferred columns of block_nested.h. */         \
+    F(ADDED(BOOL), defers_nested)
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
 static inline bool msg_read_tablet_has_versions(const struct msg_read_tablet *message)

@@ -134,6 +134,11 @@ void packed_column_clear(struct packed_column *column)
     column->next = 0;
 }
 
+static uint32_t length_at(const struct packed_column *container, uint32_t row)
+{
+    return load_u32le(vector_fixed(&container->values, row));
+}
+
 static bool value_fits(const struct vector *values, uint32_t row)
 {
     if (values->type.kind != TYPE_DECIMAL)
@@ -178,6 +183,14 @@ static inline void count_row(struct vector *to)
         to->nulls[row] = 0;
 }
 
+/* Returns false if so many more NULLs in a field exceed the budget. */
+static bool charge_padding(struct packed_split *split, const struct packed_column *field,
+                           uint32_t rows)
+{
+    split->padding_left -= MAX(field->values.width, (int64_t)sizeof(uint32_t)) * rows;
+    return split->padding_left >= 0;
+}
+
 static int split_null(struct packed_split *split, struct packed_column *column)
 {
     int err = vector_append_null(&column->values);
@@ -187,8 +200,7 @@ static int split_null(struct packed_split *split, struct packed_column *column)
     for (uint32_t i = 0; err == 0 && i < column->child_count; i++) {
         struct packed_column *field = &column->children[i];
 
-        split->padding_left -= MAX(field->values.width, (int64_t)sizeof(uint32_t));
-        err = split->padding_left < 0 ? TG_TOO_LARGE : split_null(split, field);
+        err = charge_padding(split, field, 1) ? split_null(split, field) : TG_TOO_LARGE;
     }
     return err;
 }
@@ -418,6 +430,70 @@ int packed_split(struct packed_split *split, struct packed_column *root, struct 
     return s.err != 0 ? s.err : TG_CORRUPT;
 }
 
+/* ---- Moving ---- */
+
+/* Appends a row of `from` for each row of the STRUCT that has one, and a NULL for each other. */
+static int spread(const struct packed_column *parent, const struct vector *from, struct vector *to)
+{
+    int err = 0;
+
+    for (uint32_t row = 0, taken = 0; err == 0 && row < parent->values.rows;) {
+        const uint32_t begin = row;
+
+        while (row < parent->values.rows && length_at(parent, row) != 0)
+            row++;
+        if (row > begin) {
+            err = vector_append_range(to, from, taken, row - begin);
+            taken += row - begin;
+        } else {
+            err = vector_append_null(to);
+            row++;
+        }
+    }
+    return err;
+}
+
+/* `parent` is the column of which `to` is a field, and already has its rows; otherwise NULL. */
+static int take_column(struct packed_split *split, const struct packed_column *parent,
+                       struct packed_column *to, struct packed_column *from)
+{
+    const uint32_t rows = parent != NULL ? parent->values.rows : from->values.rows;
+    int err = 0;
+
+    if (parent != NULL &&
+        !slice_equal(slice_of(to->name, to->name_len), slice_of(from->name, from->name_len)))
+        return TG_CORRUPT;
+    if (!charge_padding(split, to, rows - from->values.rows))
+        return TG_TOO_LARGE;
+    if (from->tag == PACKED_NULL) {
+        for (uint32_t row = 0; err == 0 && row < rows; row++)
+            err = split_null(split, to);
+        return err;
+    }
+    if (from->tag != to->tag || from->child_count != to->child_count)
+        return TG_CORRUPT;
+    from->values.type = to->values.type; /* the tags agree, so only a length or precision differs */
+    if (rows > from->values.rows) {
+        err = spread(parent, &from->values, &to->values);
+    } else {
+        const struct vector empty = to->values;
+
+        to->values = from->values;
+        from->values = empty;
+    }
+    for (uint32_t i = 0; err == 0 && i < to->child_count; i++)
+        err = take_column(split, to->tag == PACKED_STRUCT ? to : NULL, &to->children[i],
+                          &from->children[i]);
+    return err;
+}
+
+int packed_column_take(struct packed_split *split, struct packed_column *to,
+                       struct packed_column *from)
+{
+    TG_CHECK(split->pads && to->values.rows == 0);
+    return take_column(split, NULL, to, from);
+}
+
 /* ---- Joining ---- */
 
 /* Whether the next `count` elements are those of a dense ARRAY. */
@@ -431,11 +507,6 @@ static bool are_dense(const struct packed_column *elements, uint32_t count)
         if (values->nulls[elements->next + i] != 0)
             return false;
     return true;
-}
-
-static uint32_t length_at(const struct packed_column *container, uint32_t row)
-{
-    return load_u32le(vector_fixed(&container->values, row));
 }
 
 /* Passes the next `count` rows of each child of a container. */

@@ -25,7 +25,7 @@ struct packed_column {
     uint32_t child_count;
     struct packed_column *children;
     struct vector values;
-    uint32_t next; /* the row that packed_join takes next */
+    uint32_t next; /* the row that packed_join, or another reader, takes next */
 };
 
 /* Makes a column without rows or a type. */
@@ -59,6 +59,11 @@ enum { PACKED_SPLIT_SLACK = 16 /* readable bytes that follow a value, as in a ve
  * TG_LIMIT, TG_TOO_LARGE (padding), or TG_CORRUPT if it is malformed or has another type. After an error the
  * columns can only be cleared or closed. */
 int packed_split(struct packed_split *split, struct packed_column *root, struct slice value);
+
+/* Moves the rows of `from` to `to`, which was opened with a type, and is empty. The result is that of joining
+ * the rows and splitting them with `split`, which must pad. Fails as packed_split does. */
+int packed_column_take(struct packed_split *split, struct packed_column *to,
+                       struct packed_column *from);
 
 /* Whether columns that were opened with a type have only values that it can hold. */
 bool packed_column_fits(const struct packed_column *column);

@@ -12,7 +12,7 @@
 #include "common/base/endian.h"
 #include "common/base/memory_account.h"
 #include "common/base/utf8.h"
-#include "common/types/packed_columns.h"
+#include "common/types/packed.h"
 #include "common/types/time_zone.h"
 #include "common/types/type_reshape.h"
 
@@ -34,7 +34,8 @@ struct node {
     const struct time_zone *zone; /* as in struct result_column */
     const struct type_node *tree; /* of the root of a nested column, which also has `split` */
     struct packed_column split;
-    struct vector text; /* printed or repaired values */
+    uint32_t taken_rows; /* those of arrow_writer_take_split that are still to be written */
+    struct vector text;  /* printed or repaired values */
     struct buf validity;
     struct buf converted; /* values or offsets */
 };
@@ -210,11 +211,39 @@ void arrow_writer_close(struct arrow_writer *w)
 
 /* ---- Splitting nested values ---- */
 
+static void renew_budget(struct arrow_writer *w, const struct buf *out)
+{
+    w->budget = (struct packed_split){
+        .pads = true,
+        .padding_left = MAX(PADDING_BYTES_MAX - (int64_t)out->len, PADDING_BYTES_MIN)};
+}
+
+void arrow_writer_take_split(struct arrow_writer *w, struct packed_column *split, struct buf *out)
+{
+    struct node *node = w->nodes;
+
+    renew_budget(w, out);
+    for (int64_t i = 0; out->err == 0 && i < w->view.n_children; i++, node += node->size) {
+        if (split[i].tag == PACKED_NULL)
+            continue;
+        TG_CHECK(node->tree != NULL && node->taken_rows == 0);
+        packed_column_clear(&node->split);
+        node->taken_rows = split[i].values.rows;
+        out->err = packed_column_take(&w->budget, &node->split, &split[i]);
+    }
+}
+
+/* Makes the next rows of node->split those of the batch. */
 static int split_column(struct arrow_writer *w, struct node *node, const struct vector *from,
                         uint32_t begin, uint32_t rows)
 {
     int err = 0;
 
+    if (node->taken_rows > 0) {
+        TG_CHECK(rows <= node->taken_rows);
+        node->taken_rows -= rows;
+        return 0;
+    }
     packed_column_clear(&node->split);
     for (uint32_t row = begin; err == 0 && row < begin + rows; row++) {
         struct slice value = vector_bytes(from, row);
@@ -391,18 +420,16 @@ static int view_text(struct node *node, const struct vector *from, uint32_t begi
     return 0;
 }
 
-/* The length of a NULL is 0. */
-static int view_offsets(struct node *node, const struct vector *lengths,
-                        struct ArrowArrayView *view)
+static int view_offsets(struct node *node, const struct vector *lengths, uint32_t begin,
+                        uint32_t rows, struct ArrowArrayView *view)
 {
-    uint32_t *offsets =
-        new_buffer(view, 1, &node->converted, (lengths->rows + 1) * sizeof *offsets);
+    uint32_t *offsets = new_buffer(view, 1, &node->converted, (rows + 1) * sizeof *offsets);
 
     if (offsets == NULL)
         return TG_NOMEM;
     offsets[0] = 0;
-    for (uint32_t i = 0; i < lengths->rows; i++)
-        offsets[i + 1] = offsets[i] + load_u32le(vector_fixed(lengths, i));
+    for (uint32_t i = 0; i < rows; i++)
+        offsets[i + 1] = offsets[i] + load_u32le(vector_fixed(lengths, begin + i));
     return 0;
 }
 
@@ -428,20 +455,25 @@ static int view_node(struct node *node, const struct vector *from, uint32_t begi
         return view_text(node, from, begin, rows, view);
     if (node->size == 1)
         return view_fixed(node, from, begin, rows, view);
-    return node->type == NANOARROW_TYPE_STRUCT ? 0 : view_offsets(node, from, view);
+    return node->type == NANOARROW_TYPE_STRUCT ? 0 : view_offsets(node, from, begin, rows, view);
 }
 
-static int view_nested(struct node *node, const struct packed_column *column,
+/* Views the next rows of the column, and advances past them. */
+static int view_nested(struct node *node, struct packed_column *column, uint32_t rows,
                        struct ArrowArrayView *view)
 {
-    int err = view_node(node, &column->values, 0, column->values.rows, view);
+    TG_CHECK(rows <= column->values.rows - column->next);
+    int err = view_node(node, &column->values, column->next, rows, view);
 
+    column->next += rows;
+    if (err == 0 && node->size > 1 && node->type != NANOARROW_TYPE_STRUCT)
+        rows = view->buffer_views[1].data.as_uint32[rows];
     if (node->type == NANOARROW_TYPE_MAP) {
         view = view->children[0];
-        set_length(view, column->children->values.rows);
+        set_length(view, rows);
     }
     for (uint32_t at = 1, i = 0; err == 0 && at < node->size; at += node[at].size, i++)
-        err = view_nested(&node[at], &column->children[i], view->children[i]);
+        err = view_nested(&node[at], &column->children[i], rows, view->children[i]);
     return err;
 }
 
@@ -497,16 +529,14 @@ void arrow_writer_batch(struct arrow_writer *w, const struct vector *columns, ui
 
     if (rows == 0)
         return;
-    w->budget = (struct packed_split){
-        .pads = true,
-        .padding_left = MAX(PADDING_BYTES_MAX - (int64_t)out->len, PADDING_BYTES_MIN)};
+    renew_budget(w, out);
     set_length(&w->view, rows);
     for (int64_t i = 0; out->err == 0 && i < w->view.n_children; i++, node += node->size) {
         TG_CHECK(begin + rows <= columns[i].rows);
         if (node->size == 1)
             out->err = view_node(node, &columns[i], begin, rows, w->view.children[i]);
         else if ((out->err = split_column(w, node, &columns[i], begin, rows)) == 0)
-            out->err = view_nested(node, &node->split, w->view.children[i]);
+            out->err = view_nested(node, &node->split, rows, w->view.children[i]);
     }
     if (out->err == 0)
         append_batch(w, out);

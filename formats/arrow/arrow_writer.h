@@ -5,8 +5,8 @@
 #ifndef TG_FORMATS_ARROW_ARROW_WRITER_H
 #define TG_FORMATS_ARROW_ARROW_WRITER_H
 
+#include "common/types/packed_columns.h"
 #include "common/types/result_column.h"
-#include "common/types/vector.h"
 
 enum arrow_mapping {
     ARROW_NATURAL,
@@ -36,6 +36,11 @@ void arrow_writer_schema(struct arrow_writer *writer, struct buf *out);
  * TG_TOO_LARGE (see below). */
 void arrow_writer_batch(struct arrow_writer *writer, const struct vector *columns, uint32_t begin,
                         uint32_t rows, struct buf *out);
+/* Takes nested values that are already split. `split` has an entry for each column, which is all zero if it is
+ * not given. The next batches take a given column's rows from it instead of its vector, in order, and must use
+ * them all. Fails as arrow_writer_batch does. */
+void arrow_writer_take_split(struct arrow_writer *writer, struct packed_column *split,
+                             struct buf *out);
 void arrow_writer_end(struct buf *out);
 
 #define ARROW_WRITER_TOO_LARGE                                                                     \

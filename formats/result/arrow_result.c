@@ -68,16 +68,34 @@ void arrow_result_appended(struct arrow_result *r)
         write_pending(r);
 }
 
+static void write_in_steps(struct arrow_result *r, const struct vector *columns, uint32_t rows,
+                           size_t bytes)
+{
+    const uint32_t step = (uint32_t)howmany(rows, howmany(bytes, BATCH_BYTES_MAX));
+
+    for (uint32_t at = 0; at < rows; at += step)
+        arrow_writer_batch(r->writer, columns, at, MIN(step, rows - at), r->out);
+}
+
+void arrow_result_add_split(struct arrow_result *r, const struct vector *columns,
+                            struct packed_column *split, uint32_t rows)
+{
+    size_t bytes = bytes_of(columns, r->column_count, 0, rows);
+
+    for (uint32_t i = 0; i < r->column_count; i++)
+        bytes += packed_column_memory(&split[i]);
+    write_pending(r);
+    arrow_writer_take_split(r->writer, split, r->out);
+    write_in_steps(r, columns, rows, bytes);
+}
+
 void arrow_result_add(struct arrow_result *r, const struct vector *columns, uint32_t rows)
 {
     size_t bytes = bytes_of(columns, r->column_count, 0, rows);
 
     if (bytes >= BATCH_BYTES_MIN) {
-        uint32_t step = (uint32_t)howmany(rows, howmany(bytes, BATCH_BYTES_MAX));
-
         write_pending(r);
-        for (uint32_t at = 0; at < rows; at += step)
-            arrow_writer_batch(r->writer, columns, at, MIN(step, rows - at), r->out);
+        write_in_steps(r, columns, rows, bytes);
         return;
     }
     for (uint32_t i = 0; i < r->column_count && r->out->err == 0; i++)

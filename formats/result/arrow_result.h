@@ -19,6 +19,9 @@ int arrow_result_open(struct arrow_result *result, const struct result_column *c
                       uint32_t count, struct buf *out);
 void arrow_result_close(struct arrow_result *result);
 void arrow_result_add(struct arrow_result *result, const struct vector *columns, uint32_t rows);
+/* The same, where some nested columns are given in `split`, as for arrow_writer_take_split. */
+void arrow_result_add_split(struct arrow_result *result, const struct vector *columns,
+                            struct packed_column *split, uint32_t rows);
 void arrow_result_appended(struct arrow_result *result);
 /* How many of rows [begin, end) to append at once, so that a batch keeps its usual size. At least one. */
 uint32_t arrow_result_step(const struct vector *columns, uint32_t count, uint32_t begin,

@@ -17,6 +17,7 @@
 #include "participant/read/parallel_read.h"
 #include "participant/read/read_filter.h"
 #include "participant/read/sum_parts.h"
+#include "participant/storage/block/block_nested.h"
 #include "participant/storage/rowset/apply_row.h"
 
 enum { SMALL_READ_ROWS = 65536, RESERVED_BYTES_MAX = 8 * READ_CHUNK_BYTES };
@@ -26,7 +27,8 @@ struct output {
     const struct msg_read_point_reply *point;
     const struct read_terms *terms;
     struct result_writer writer;
-    struct arrow_result arrow; /* replaces the writer for RESULT_ARROW */
+    struct arrow_result arrow;     /* replaces the writer for RESULT_ARROW */
+    struct block_decoder *decoder; /* only if batches may have deferred columns */
     const struct read_sink *sink;
     struct buf text;
 
@@ -52,6 +54,31 @@ static int flush(struct output *out)
     return err != 0 ? err : buf_reserve(&out->text, next_bytes - out->text.len);
 }
 
+static bool has_deferred(const struct output *out, const struct vector *columns)
+{
+    for (uint32_t i = 0; out->decoder != NULL && i < out->terms->column_count; i++)
+        if (block_is_deferred(&columns[i]))
+            return true;
+    return false;
+}
+
+static int add_deferred_rows(struct output *out, const struct vector *columns, uint32_t rows)
+{
+    const uint32_t column_count = out->terms->column_count;
+    struct packed_column *split = tg_must_calloc(column_count, sizeof *split);
+    int err = 0;
+
+    for (uint32_t i = 0; i < column_count && err == 0; i++)
+        if (block_is_deferred(&columns[i]))
+            err = block_decode_deferred(out->decoder, &columns[i], &split[i]);
+    if (err == 0)
+        arrow_result_add_split(&out->arrow, columns, split, rows);
+    for (uint32_t i = 0; i < column_count; i++)
+        packed_column_close(&split[i]);
+    free(split);
+    return err;
+}
+
 /* Arrow's delete sign is a boolean. So a backup leaves out the keys that a revert made absent, instead of
  * restoring them as deleted with a sequence value. */
 static int add_arrow_rows(struct output *out, const struct vector *columns, uint32_t rows)
@@ -59,6 +86,8 @@ static int add_arrow_rows(struct output *out, const struct vector *columns, uint
     const int sign = out->terms->delete_sign;
     const uint32_t column_count = out->terms->column_count;
 
+    if (has_deferred(out, columns))
+        return add_deferred_rows(out, columns, rows);
     if (sign < 0 || memchr(columns[sign].fixed, DELETE_SIGN_ABSENT, rows) == NULL) {
         arrow_result_add(&out->arrow, columns, rows);
         return 0;
@@ -254,6 +283,7 @@ static int run_rows(struct output *out, const struct table_reader_context *conte
         .reads_ahead = !request->parallel,
         .keeps_text = out->sink->rows == NULL && request->format != RESULT_ARROW &&
                       request->where.root == NULL,
+        .defers_nested = out->decoder != NULL,
         .tablet_count = out->terms->tablet_count,
         .tablets = out->terms->tablets,
         .from = slice_of(out->terms->from.data, out->terms->from.len),
@@ -294,11 +324,20 @@ static int run_check(struct output *out, const struct table_reader_context *cont
                          msg);
 }
 
+/* Whether each batch reaches the Arrow writer with all its rows. */
+static bool writes_whole_batches(const struct output *out)
+{
+    return !out->terms->needs_filter && out->terms->delete_sign < 0 && !out->request->for_backup;
+}
+
 static int open_writer(struct output *out)
 {
     const struct read_terms *terms = out->terms;
     enum result_format format = out->request->format;
 
+    for (uint32_t i = 0; format == RESULT_ARROW && i < terms->column_count; i++)
+        if (terms->output[i].tree != NULL && out->decoder == NULL && writes_whole_batches(out))
+            out->decoder = block_decoder_open();
     if (format == RESULT_ARROW)
         return arrow_result_open(&out->arrow, terms->output, terms->column_count, &out->text);
     int err = result_writer_open(&out->writer, format, terms->output, terms->output_count);
@@ -330,6 +369,7 @@ int read_output_run(const struct table_reader_context *context, const struct rea
     }
     result_writer_close(&out->writer);
     arrow_result_close(&out->arrow);
+    block_decoder_close(out->decoder);
     read_terms_close(&terms);
     if (err == 0)
         err = out->text.err;

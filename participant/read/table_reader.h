@@ -63,6 +63,7 @@ struct table_read {
     bool in_key_order;   /* merge the tablets instead of concatenating them */
     bool with_versions;  /* READ_TABLET_ROWS: also the version that wrote each row */
     bool keeps_text;     /* see MSG_READ_TABLET */
+    bool defers_nested;  /* likewise */
     bool
         reads_ahead; /* a helper may read the next batch of an unordered read while the callback runs */
     uint32_t tablet_count;

@@ -14,6 +14,7 @@
 #include "common/types/type_reshape.h"
 #include "participant/link/peer_monitor.h"
 #include "participant/read/tablet_reader.h"
+#include "participant/storage/block/block_nested.h"
 #include "participant/storage/block/rowset_block.h"
 #include "participant/storage/index/tablet_scan.h"
 
@@ -135,6 +136,7 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     message->with_versions = read->with_versions;
     message->takes_packed = true;
     message->keeps_text = read->keeps_text;
+    message->defers_nested = read->defers_nested && !read->in_key_order; /* which merges batches */
     if (read->mode == READ_TABLET_ROWS) {
         message->hidden = read->point->hidden;
         message->only_load = read->only_load;
@@ -200,6 +202,8 @@ static int pack_text(const struct tablet_source *source, uint32_t id, uint32_t r
     const int at = schema_find_id(schema, id);
 
     TG_CHECK(at >= 0);
+    if (source->message.defers_nested && block_is_deferred(values))
+        return 0;
     return vector_reshape(values, values->rows - rows, schema->columns[at].tree, false);
 }
 

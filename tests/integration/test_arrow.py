@@ -159,6 +159,9 @@ def test_null_structs_cannot_exhaust_memory(c):
     assert small["a"].to_pylist() == [[None] * 100]
     for route in "_get?key=2", "_changes?after=1":
         assert b"NULL STRUCT values" in node.get(f"/api/d/t/{route}&format=arrow").body[:999]
+    c.sql("TRUNCATE TABLE d.t")
+    c.load_ok("t", f"3\t{json.dumps([{}] + [None] * 150_000)}")  # a column that is deferred
+    assert b"NULL STRUCT values" in node.get("/api/d/t/_scan?format=arrow").body[:999]
 
 
 def test_values_of_other_arrow_types(c):

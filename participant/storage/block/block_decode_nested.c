@@ -8,8 +8,8 @@
  * charged to the size that the packed values are said to have, before anything is allocated for it. */
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/types/packed.h"
-#include "common/types/packed_columns.h"
 #include "participant/storage/block/block_nested.h"
 
 /* Rows [begin, end) of a column. Lists of them ascend and have no empty range. */
@@ -214,44 +214,108 @@ static int read_column(struct reading *r, uint32_t rows, struct ranges wanted,
 
 /* ---- Rows ---- */
 
-int block_decode_nested(struct block_decoder *decoder, const struct block *block,
-                        const struct block_column *column, struct block_window window,
-                        struct vector *out)
+/* What precedes the root column. */
+struct head {
+    uint32_t bytes;
+    uint8_t nulls_are_empty;
+};
+
+/* Initializes `root`, which must be closed in either case. */
+static int read_root(struct block_decoder *decoder, struct slice data, struct block_window window,
+                     struct head *head, struct packed_column *root)
 {
     struct reading r = {.decoder = decoder};
-    const uint32_t rows_before = out->rows;
-    const size_t bytes_before = out->bytes_len;
     struct buf wanted = BUF_INIT;
-    struct packed_column root;
 
-    cursor_init(&r.in, block->data + column->offset, column->len);
-    const uint32_t bytes = cursor_u32le(&r.in);
-    const uint8_t nulls_are_empty = cursor_u8(&r.in);
-
-    if (bytes > BLOCK_BYTES_MAX || nulls_are_empty > 1)
+    packed_column_init(root);
+    cursor_init(&r.in, data.data, data.len);
+    r.bytes_left = head->bytes = cursor_u32le(&r.in);
+    head->nulls_are_empty = cursor_u8(&r.in);
+    if (head->bytes > BLOCK_BYTES_MAX || head->nulls_are_empty > 1)
         return TG_CORRUPT;
-    r.bytes_left = bytes;
     if (window.selected == NULL)
         add_range(&wanted, window.begin, window.begin + window.count);
     for (uint32_t i = 0; window.selected != NULL && i < window.count; i++)
         add_range(&wanted, window.selected[i], window.selected[i] + 1);
-    packed_column_init(&root);
     int err =
-        wanted.err != 0 ? wanted.err : read_column(&r, window.rows, ranges_of(&wanted), &root, 0);
+        wanted.err != 0 ? wanted.err : read_column(&r, window.rows, ranges_of(&wanted), root, 0);
 
     if (err == 0)
-        err = packed_is_container(root.tag) ? cursor_finish(&r.in) : TG_CORRUPT;
-    struct packed_join join = {.nulls_are_empty = nulls_are_empty != 0};
+        err = packed_is_container(root->tag) ? cursor_finish(&r.in) : TG_CORRUPT;
+    buf_close(&wanted);
+    buf_close(&r.selected);
+    return err;
+}
+
+int block_decode_nested(struct block_decoder *decoder, const struct block *block,
+                        const struct block_column *column, struct block_window window,
+                        struct vector *out)
+{
+    const uint32_t rows_before = out->rows;
+    const size_t bytes_before = out->bytes_len;
+    struct packed_column root;
+    struct head head;
+    int err = read_root(decoder, slice_of(block->data + column->offset, column->len), window, &head,
+                        &root);
+    struct packed_join join = {.nulls_are_empty = head.nulls_are_empty != 0};
+
     if (err == 0)
         err = packed_join(&join, &root, out);
-    if (err == 0 && out->bytes_len - bytes_before > bytes)
+    if (err == 0 && out->bytes_len - bytes_before > head.bytes)
         err = TG_CORRUPT;
     if (err != 0) {
         out->rows = rows_before;
         out->bytes_len = bytes_before;
     }
     packed_column_close(&root);
-    buf_close(&wanted);
-    buf_close(&r.selected);
     return err;
+}
+
+/* ---- Deferred columns ---- */
+
+/* The mark, and whether the block has short frames. Neither a packed value nor JSON begins with that byte. */
+enum { DEFERRED_MARK = PACKED_NULL, DEFERRED_HEAD_BYTES = 2 };
+
+uint32_t block_nested_bytes(const struct block *block, const struct block_column *column)
+{
+    return column->encoding == BLOCK_NESTED && column->len >= sizeof(uint32_t)
+               ? load_u32le(block->data + column->offset)
+               : 0;
+}
+
+int block_defer_nested(const struct block *block, const struct block_column *column,
+                       struct vector *out)
+{
+    vector_clear(out);
+    const int err = vector_reserve(out, block->rows, DEFERRED_HEAD_BYTES + (size_t)column->len);
+
+    if (err != 0)
+        return err;
+    out->bytes[0] = DEFERRED_MARK;
+    out->bytes[1] = block->has_short_frames;
+    memcpy(out->bytes + DEFERRED_HEAD_BYTES, block->data + column->offset, column->len);
+    out->bytes_len = DEFERRED_HEAD_BYTES + (size_t)column->len;
+    while (out->rows < block->rows)
+        out->ends[out->rows++] = (uint32_t)out->bytes_len;
+    return 0;
+}
+
+bool block_is_deferred(const struct vector *vector)
+{
+    return type_is_nested(vector->type) && vector->rows > 0 &&
+           vector->ends[0] >= DEFERRED_HEAD_BYTES && vector->bytes[0] == DEFERRED_MARK;
+}
+
+int block_decode_deferred(struct block_decoder *decoder, const struct vector *deferred,
+                          struct packed_column *root)
+{
+    const struct block_window all = {.rows = deferred->rows, .count = deferred->rows};
+    struct head head;
+
+    TG_CHECK(block_is_deferred(deferred));
+    decoder->has_short_frames = deferred->bytes[1] != 0;
+    return read_root(
+        decoder,
+        slice_of(deferred->bytes + DEFERRED_HEAD_BYTES, deferred->ends[0] - DEFERRED_HEAD_BYTES),
+        all, &head, root);
 }

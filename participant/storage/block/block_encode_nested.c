@@ -4,7 +4,6 @@
 
 #include "common/base/endian.h"
 #include "common/types/packed.h"
-#include "common/types/packed_columns.h"
 #include "participant/storage/block/block_nested.h"
 
 static int append_piece(struct block_encoder *encoder, const struct vector *values, uint32_t begin,

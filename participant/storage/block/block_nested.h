@@ -13,6 +13,7 @@
 #ifndef TG_PARTICIPANT_STORAGE_BLOCK_BLOCK_NESTED_H
 #define TG_PARTICIPANT_STORAGE_BLOCK_BLOCK_NESTED_H
 
+#include "common/types/packed_columns.h"
 #include "participant/storage/block/block_decode.h"
 #include "participant/storage/block/block_encode.h"
 
@@ -26,5 +27,21 @@ bool block_encode_nested(struct block_encoder *encoder, const struct vector *vec
 int block_decode_nested(struct block_decoder *decoder, const struct block *block,
                         const struct block_column *column, struct block_window window,
                         struct vector *out);
+
+/* ---- Deferred columns ----
+ *
+ * Arrow wants the columns that a block already has, so joining them only to split them again is wasted. A read
+ * can therefore pass a whole column on as it is stored. Its vector has all rows of the block: the first holds
+ * the column behind a mark that begins no value, and the others are empty. Such rows must stay together. */
+
+/* The size of the packed values that a column states, or 0 unless it is BLOCK_NESTED. */
+uint32_t block_nested_bytes(const struct block *block, const struct block_column *column);
+/* Makes `out` the deferred form of a BLOCK_NESTED column. Returns 0, TG_NOMEM or TG_LIMIT. */
+int block_defer_nested(const struct block *block, const struct block_column *column,
+                       struct vector *out);
+bool block_is_deferred(const struct vector *vector);
+/* Initializes `root`, which must be closed in either case. Fails as block_decode_nested does. */
+int block_decode_deferred(struct block_decoder *decoder, const struct vector *deferred,
+                          struct packed_column *root);
 
 #endif

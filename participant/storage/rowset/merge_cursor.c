@@ -24,6 +24,7 @@
 #include "participant/storage/rowset/merge_internal.h"
 
 enum { PICKS_MAX = 256, SHORT_SPAN_ROWS = 16 };
+enum { DEFERRED_BYTES_MIN = 128 * 1024 /* smaller blocks do not deserve a batch of their own */ };
 
 /* ---- building a batch ---- */
 
@@ -216,13 +217,46 @@ static unsigned growth_of_rows(const struct merge_cursor *c, const struct run_cu
     return growth;
 }
 
+/* The size of the nested values that a run's loaded block would defer as a batch of its own, or 0. */
+static uint64_t deferrable_bytes(const struct merge_cursor *c, const struct run_cursor *r)
+{
+    if (!c->options.defers_nested || c->oversized != NULL)
+        return 0;
+    const uint64_t bytes = run_cursor_deferrable_bytes(r);
+
+    return bytes >= KNOB(DEFERRED_BYTES_MIN) && bytes < c->batch_bytes_max ? bytes : 0;
+}
+
+/* Whether the batch should end, so that the run's block can be the next one. */
+static bool ends_before(const struct merge_cursor *c, uint32_t run, const struct batch *batch)
+{
+    return *batch->rows > 0 && deferrable_bytes(c, &c->runs[run]) > 0;
+}
+
+/* Selects a whole block as the batch, with deferred columns, if it fits. Sets c->is_deferred if so. */
+static int take_deferred(struct merge_cursor *c, uint32_t run, const struct batch *batch)
+{
+    struct run_cursor *r = &c->runs[run];
+    const uint64_t bytes = deferrable_bytes(c, r);
+
+    if (bytes == 0)
+        return 0;
+    const int err = run_cursor_fill_deferred(r, c->batch_bytes_max - bytes, c->decoder, batch->msg);
+    if (err != 0 || !r->filled)
+        return err;
+    c->is_deferred = true;
+    c->batch_bytes = c->batch_bytes_max;
+    *batch->rows = r->row = r->rows;
+    return add_span(c, run, 0, r->rows);
+}
+
 /* Selects up to `count` rows of a run, but at least one, and advances past them. The batch is not full. */
 static int take(struct merge_cursor *c, uint32_t run, uint32_t count, const struct batch *batch)
 {
     struct run_cursor *r = &c->runs[run];
-    int err = fill(c, r, batch);
+    int err = *batch->rows == 0 && count == r->rows ? take_deferred(c, run, batch) : 0;
 
-    if (err != 0)
+    if (err != 0 || c->is_deferred || (err = fill(c, r, batch)) != 0)
         return err;
     count = MIN(count, r->rows - r->row);
     const unsigned growth = growth_of_rows(c, r, count);
@@ -695,6 +729,8 @@ static int next_merged(struct merge_cursor *c, const struct batch *batch)
             err = load_top(c, batch);
             continue;
         }
+        if (ends_before(c, c->heap[0], batch))
+            break;
         uint32_t ahead = selects || c->runs[c->heap[0]].rules.len > 0
                              ? 0
                              : rows_ahead(c, batch->max - *batch->rows);
@@ -744,6 +780,8 @@ static int next_sequential(struct merge_cursor *c, const struct batch *batch)
             err = gather(c, batch->out, batch->versions);
             if (err == 0)
                 err = run_cursor_load(r, c->decoder, batch->msg);
+        } else if (ends_before(c, 0, batch)) {
+            break;
         } else {
             uint32_t left = r->rows - r->row;
             uint32_t space = batch->max - *batch->rows;
@@ -815,6 +853,7 @@ int merge_cursor_next(struct merge_cursor *c, uint32_t max, struct vector *out,
 
     *rows = 0;
     c->batch_bytes = 0;
+    c->is_deferred = false;
     swap_sums(c, out);
     int err = c->options.merge ? next_merged(c, &batch) : next_sequential(c, &batch);
     if (err == 0)
@@ -822,7 +861,7 @@ int merge_cursor_next(struct merge_cursor *c, uint32_t max, struct vector *out,
     swap_sums(c, out);
     for (uint32_t i = 0; i < c->sum_count && err == 0; i++)
         err = return_sums(&c->sums[i], &out[c->sums[i].output], msg);
-    for (uint32_t i = 0; i < c->reshaped_count && err == 0; i++)
+    for (uint32_t i = 0; i < c->reshaped_count && !c->is_deferred && err == 0; i++)
         err = reshape(c->reshaped[i].column, &out[c->reshaped[i].output], *rows, msg);
     if (err != 0)
         c->span_count = 0;

@@ -70,6 +70,9 @@ struct merge_options {
     bool raw; /* when merging without newest_wins: return rows as stored, not images */
     bool
         keeps_text; /* do not pack nested values that are stored as text, unless their type has changed */
+    /* A batch that is one whole block may have deferred nested columns; see block_nested.h. The output vectors
+     * must be empty at each call. */
+    bool defers_nested;
     struct block_filter *filter; /* may be NULL */
     uint32_t sibling_count;      /* other cursors whose batches the caller holds at the same time */
 };

@@ -52,6 +52,7 @@ struct merge_cursor {
     uint32_t span_count, span_capacity;
     struct merge_span *spans;
     uint64_t batch_bytes, batch_bytes_max; /* of the current batch, and where it ends */
+    bool is_deferred;                      /* the current batch has deferred columns */
     struct run_cursor *oversized; /* the only run that may hold a row above its share, or NULL */
 
     /* Sequential mode uses only readers[0] and runs[0]. */

@@ -107,6 +107,8 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
         c->wanted[i] = add_column(c, c->options.columns[i], schema_stored_type(schema, at));
         if (at < schema->column_count && schema->columns[at].has_initial)
             c->columns[c->wanted[i]].initial = &schema->columns[at].initial;
+        if (at < schema->column_count && schema->columns[at].is_reshaped)
+            c->options.defers_nested = false; /* reshaping needs the values */
         if (at < schema->column_count && schema->columns[at].tree != NULL &&
             (schema->columns[at].is_reshaped || !c->options.keeps_text))
             plan_reshaping(c, i, &schema->columns[at]);

@@ -23,6 +23,7 @@
 #include "common/base/search.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_widen.h"
+#include "participant/storage/block/block_nested.h"
 
 enum { EXCERPTS_PER_BLOCK = 64 }; /* bounds the repeated reads, as far as memory allows */
 
@@ -369,6 +370,8 @@ static int decode_column(struct run_cursor *run, uint32_t index, struct row_set 
     block_column_at(&run->bytes, (uint32_t)column, &stored);
     run->retyped = run->retyped || !type_equal(stored.type, wanted->type);
     run->may_have_text |= type_is_nested(wanted->type) && stored.encoding != BLOCK_NESTED;
+    if (run->defers_nested && type_is_nested(wanted->type))
+        return block_defer_nested(&run->bytes, &stored, vector);
     if (type_same_layout(stored.type, wanted->type) && !wanted->is_sum)
         return decode_rows(run, column, rows, decoder, vector, msg);
 
@@ -817,6 +820,42 @@ int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struc
     /* The stored size said little, because text can be hundreds of times larger when decoded. */
     const int err = fill_block(run, decoder, msg);
     return err != 0 || !needs_excerpt(run) ? err : make_excerpt(run);
+}
+
+uint64_t run_cursor_deferrable_bytes(const struct run_cursor *run)
+{
+    uint64_t total = 0;
+
+    if (run->filled || run->row != 0 || run->bytes.data == NULL || run->rows != block_rows(run) ||
+        rowset_is_shared(run->reader->meta))
+        return 0;
+    for (uint32_t i = 0; i < run->plan->column_count; i++) {
+        const struct run_column *wanted = &run->plan->columns[i];
+        struct block_column stored;
+
+        if (!type_is_nested(wanted->type))
+            continue;
+        const int column = block_find(&run->bytes, wanted->id);
+        if (column < 0)
+            return 0;
+        block_column_at(&run->bytes, (uint32_t)column, &stored);
+        const uint32_t bytes = block_nested_bytes(&run->bytes, &stored);
+        if (bytes == 0)
+            return 0;
+        total += bytes;
+    }
+    return total;
+}
+
+int run_cursor_fill_deferred(struct run_cursor *run, uint64_t max_bytes,
+                             struct block_decoder *decoder, struct tg_errmsg *msg)
+{
+    run->defers_nested = true;
+    const int err = fill_block(run, decoder, msg);
+
+    run->defers_nested = false;
+    run->filled = err == 0 && !needs_excerpt(run) && run_cursor_bytes(run, run->rows) <= max_bytes;
+    return err;
 }
 
 /* ---- point lookups ---- */

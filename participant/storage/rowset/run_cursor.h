@@ -79,6 +79,7 @@ struct run_cursor {
     bool lacks_columns;     /* some block so far lacked one; see run_cursor_at */
     bool may_have_text;     /* some block so far had a nested column that was not BLOCK_NESTED */
     bool filled;            /* the remaining columns are decoded too */
+    bool defers_nested;     /* during run_cursor_fill_deferred */
     uint32_t filled_from;   /* first decoded row of those columns; see run_cursor_at */
     uint32_t fixed_bytes;   /* of a row, without the bytes of its strings */
     uint32_t string_count;  /* columns without a fixed width... */
@@ -175,6 +176,13 @@ bool run_cursor_skip_below(struct run_cursor *run, struct slice key, struct buf 
 /* Decodes the remaining columns of the loaded block. If memory is short, that leaves an excerpt, which begins
  * with the current row and changes `row` and `rows`. Idempotent. Errors as above. */
 int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg);
+/* The size of the loaded block's nested values, if they can be deferred (block_nested.h), and otherwise 0. That
+ * takes a block with all rows ahead, none filled, and every nested column in BLOCK_NESTED. */
+uint64_t run_cursor_deferrable_bytes(const struct run_cursor *run);
+/* Fills such a block, but defers its nested columns. The caller must then take all rows at once. If memory is
+ * short, or the vectors exceed `max_bytes`, the block stays unfilled. Errors as above. */
+int run_cursor_fill_deferred(struct run_cursor *run, uint64_t max_bytes,
+                             struct block_decoder *decoder, struct tg_errmsg *msg);
 /* Frees the remaining columns of an oversized excerpt. The next run_cursor_fill would read them again. */
 void run_cursor_unfill(struct run_cursor *run);
 /* Appends `count` rows of a filled column, starting at `row` of the block. Fails as vector_reserve does. */

@@ -400,6 +400,8 @@ static int open_phase(struct tablet_cursor *c, bool merge, struct slice position
         .single_key = tablet_cursor_is_single_key(r),
         .raw = c->raw,
         .keeps_text = r->keeps_text,
+        .defers_nested =
+            r->defers_nested && r->mode == READ_TABLET_ROWS && r->condition.where == NULL,
         .filter = c->filter,
         .sibling_count = r->sibling_count,
     };

@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -12,6 +13,7 @@
 #include "common/base/random.h"
 #include "common/types/packed_text.h"
 #include "common/types/type_reshape.h"
+#include "formats/arrow/arrow_writer.h"
 #include "participant/storage/block/block_nested.h"
 #include "sql/expr/sql_type.h"
 #include "tests/lib/golden.h"
@@ -73,6 +75,57 @@ static void assert_rows(const struct block *block, const struct vector *column,
         assert_int_equal(vector_compare(&back, i, column, rows != NULL ? rows[i] : i), 0);
     vector_close(&back);
     block_decoder_close(decoder);
+}
+
+/* Appends the column as Arrow batches of `step` rows. Returns out->err, or the error of decoding. */
+static int write_arrow(const struct vector *column, const struct type_node *tree, uint32_t step,
+                       struct buf *out)
+{
+    const struct result_column result = {.name = "v", .type = tree->type, .tree = tree};
+    struct block_decoder *decoder = block_decoder_open();
+    struct packed_column split = {0};
+    struct arrow_writer *writer;
+
+    assert_int_equal(arrow_writer_open(&result, 1, ARROW_NATURAL, &writer), 0);
+    if (block_is_deferred(column))
+        out->err = block_decode_deferred(decoder, column, &split);
+    arrow_writer_take_split(writer, &split, out);
+    for (uint32_t row = 0; row < column->rows; row += step)
+        arrow_writer_batch(writer, column, row, MIN(step, column->rows - row), out);
+    packed_column_close(&split);
+    arrow_writer_close(writer);
+    block_decoder_close(decoder);
+    return out->err;
+}
+
+static int write_deferred(const struct block *block, const struct type_node *tree, uint32_t step,
+                          struct buf *out)
+{
+    struct block_column entry;
+    struct vector deferred;
+
+    block_column_at(block, 0, &entry);
+    vector_init(&deferred, tree->type);
+    assert_int_equal(block_defer_nested(block, &entry, &deferred), 0);
+    assert_true(block_is_deferred(&deferred));
+    const int err = write_arrow(&deferred, tree, step, out);
+
+    vector_close(&deferred);
+    return err;
+}
+
+/* A single batch has the same bytes either way. Smaller ones may differ in whether they have a bitmap. */
+static void assert_same_arrow(const struct block *block, const struct vector *column,
+                              const struct type_node *tree)
+{
+    struct buf split = BUF_INIT, deferred = BUF_INIT;
+
+    assert_false(block_is_deferred(column));
+    assert_int_equal(write_arrow(column, tree, column->rows, &split), 0);
+    assert_int_equal(write_deferred(block, tree, column->rows, &deferred), 0);
+    assert_true(slice_equal(buf_slice(&split), buf_slice(&deferred)));
+    buf_close(&split);
+    buf_close(&deferred);
 }
 
 /* ---- Random types and values ---- */
@@ -221,6 +274,7 @@ static void test_random_values_survive(void **state)
         fill_randomly(&seeded.source, tree, &column);
         assert_int_equal(encode(&column, &bytes, &block), BLOCK_NESTED);
         assert_rows(&block, &column, NULL, column.rows);
+        assert_same_arrow(&block, &column, tree);
         for (uint64_t share = 2; share <= 32; share *= 4) {
             uint32_t count = 0;
 
@@ -299,6 +353,32 @@ static void test_mixed_values_keep_their_bytes(void **state)
     free(tree);
 }
 
+static void test_deferred_column_of_another_type_is_an_error(void **state)
+{
+    static const char *const OTHERS[] = {"STRUCT<a:BIGINT>", "STRUCT<b:INT>", "STRUCT<a:INT,b:INT>",
+                                         "ARRAY<INT>"};
+    struct type_node *tree = tree_of("STRUCT<a:INT>");
+    struct buf bytes = BUF_INIT;
+    struct vector column;
+    struct block block;
+
+    (void)state;
+    vector_init(&column, tree->type);
+    append_parsed(&column, tree, slice_str("{1}"));
+    encode(&column, &bytes, &block);
+    for (size_t i = 0; i < COUNT(OTHERS); i++) {
+        struct type_node *other = tree_of(OTHERS[i]);
+        struct buf out = BUF_INIT;
+
+        assert_int_equal(write_deferred(&block, other, 1, &out), TG_CORRUPT);
+        buf_close(&out);
+        free(other);
+    }
+    vector_close(&column);
+    buf_close(&bytes);
+    free(tree);
+}
+
 /* ---- The samples ---- */
 
 static const char SAMPLE_TYPE[] =
@@ -361,6 +441,7 @@ static const uint8_t LIES[] = {
 static void test_damaged_column_is_an_error(void **state)
 {
     struct block_decoder *decoder = block_decoder_open();
+    struct type_node *tree = tree_of(SAMPLE_TYPE);
     struct memory_budget budget;
     struct buf bytes = BUF_INIT;
     struct block_column entry;
@@ -390,6 +471,11 @@ static void test_damaged_column_is_an_error(void **state)
                                                         &column, NULL);
             assert_true(err == 0 || (err == TG_CORRUPT && column.rows == 0));
             failures += err != 0;
+            struct buf arrow = BUF_INIT;
+            const int arrow_err = write_deferred(&block, tree, 3, &arrow);
+
+            assert_true(arrow_err == 0 || arrow_err == TG_CORRUPT);
+            buf_close(&arrow);
         }
         bytes.data[at] = truth;
     }
@@ -399,6 +485,7 @@ static void test_damaged_column_is_an_error(void **state)
     memory_account_enter(outer);
     memory_account_close(account);
     buf_close(&bytes);
+    free(tree);
 }
 
 /* A block that mixes types stores packed values as they are, so their readers must check them. */
@@ -439,6 +526,7 @@ int main(void)
         cmocka_unit_test(test_random_values_survive),
         cmocka_unit_test(test_similar_fields_stay_apart),
         cmocka_unit_test(test_mixed_values_keep_their_bytes),
+        cmocka_unit_test(test_deferred_column_of_another_type_is_an_error),
         cmocka_unit_test(test_samples_stay_readable),
         cmocka_unit_test(test_damaged_column_is_an_error),
         cmocka_unit_test(test_damaged_value_is_an_error),
