@@ -35,6 +35,7 @@ struct output {
     struct read_stats stats;
     uint64_t rows_written;
     bool *overflow;
+    struct tg_errmsg *msg;
 };
 
 static int flush(struct output *out)
@@ -69,8 +70,10 @@ static int add_deferred_rows(struct output *out, const struct vector *columns, u
     int err = 0;
 
     for (uint32_t i = 0; i < column_count && err == 0; i++)
-        if (block_is_deferred(&columns[i]))
-            err = block_decode_deferred(out->decoder, &columns[i], &split[i]);
+        if (block_is_deferred(&columns[i]) &&
+            (err = block_decode_deferred(out->decoder, &columns[i], &split[i])) != 0)
+            tg_fail(out->msg, err, "could not decode column '%s': %s", out->terms->output[i].name,
+                    tg_strerror(err));
     if (err == 0)
         arrow_result_add_split(&out->arrow, columns, split, rows);
     for (uint32_t i = 0; i < column_count; i++)
@@ -324,10 +327,16 @@ static int run_check(struct output *out, const struct table_reader_context *cont
                          msg);
 }
 
-/* Whether each batch reaches the Arrow writer with all its rows. */
-static bool writes_whole_batches(const struct output *out)
+/* Whether there are nested columns, and each batch reaches the Arrow writer with all its rows. */
+static bool can_defer(const struct output *out)
 {
-    return !out->terms->needs_filter && out->terms->delete_sign < 0 && !out->request->for_backup;
+    const struct read_terms *terms = out->terms;
+    bool has_nested = false;
+
+    for (uint32_t i = 0; i < terms->output_count; i++)
+        has_nested |= terms->output[i].tree != NULL;
+    return has_nested && !terms->needs_filter && terms->delete_sign < 0 &&
+           !out->request->for_backup;
 }
 
 static int open_writer(struct output *out)
@@ -335,11 +344,10 @@ static int open_writer(struct output *out)
     const struct read_terms *terms = out->terms;
     enum result_format format = out->request->format;
 
-    for (uint32_t i = 0; format == RESULT_ARROW && i < terms->column_count; i++)
-        if (terms->output[i].tree != NULL && out->decoder == NULL && writes_whole_batches(out))
-            out->decoder = block_decoder_open();
-    if (format == RESULT_ARROW)
+    if (format == RESULT_ARROW) {
+        out->decoder = can_defer(out) ? block_decoder_open() : NULL;
         return arrow_result_open(&out->arrow, terms->output, terms->column_count, &out->text);
+    }
     int err = result_writer_open(&out->writer, format, terms->output, terms->output_count);
     if (err == 0)
         result_writer_header(&out->writer, terms->delete_sign >= 0 ? "_deleted," : "", &out->text);
@@ -355,8 +363,8 @@ int read_output_run(const struct table_reader_context *context, const struct rea
                                           .point = point,
                                           .terms = &terms,
                                           .sink = sink,
-
-                                          .overflow = overflow};
+                                          .overflow = overflow,
+                                          .msg = msg};
 
     int err = read_terms_resolve(request, point, &terms, msg);
     if (err == 0 && sink->rows == NULL)

@@ -7,6 +7,7 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/utf8.h"
 #include "common/types/packed.h"
 #include "common/types/packed_text.h"
@@ -203,12 +204,26 @@ void expr_match_nested(struct expr_program *p, struct expr **args, uint32_t coun
     }
 }
 
+/* Converts all constants or none. If the result is text after all, ['007'] must not have become [7]. */
 void expr_match_choices(struct expr_program *p, struct expr **args, uint32_t count)
 {
     const struct expr *model = find_model(args, count);
 
-    for (uint32_t i = 0; model != NULL && i < count && p->err == 0; i++)
-        if (args[i]->tree != NULL && can_convert(args[i], model) &&
-            !are_comparable(model->tree, args[i]->tree))
-            args[i] = as_stored(p, args[i], model->tree);
+    if (model == NULL)
+        return;
+    struct expr **converted = tg_must_calloc(count, sizeof(struct expr *));
+    bool keeps_type = true;
+
+    for (uint32_t i = 0; keeps_type && i < count; i++) {
+        struct expr *e = args[i];
+
+        if (e->tree != NULL && can_convert(e, model) && !are_comparable(model->tree, e->tree))
+            e = as_stored(p, e, model->tree);
+        converted[i] = e;
+        keeps_type = p->err == 0 &&
+                     (e->is_untyped || (e->tree != NULL && are_comparable(model->tree, e->tree)));
+    }
+    if (keeps_type)
+        memcpy(args, converted, count * sizeof(struct expr *));
+    free(converted);
 }

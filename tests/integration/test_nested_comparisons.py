@@ -65,6 +65,8 @@ def keys(c, query):
         ("CASE k WHEN 2 THEN ['2026-1-2'] ELSE ds END = ['2026-01-02']", [1, 2]),
         ("if(k = 1, ns, [1.501]) = [1.501]", [2]),
         ("if(k = 1, ds, ['soon'])[1] = 'soon'", [2]),
+        ("CASE k WHEN 0 THEN ns WHEN 1 THEN ['007'] ELSE ['x'] END = ['007']", [1]),
+        ("CASE k WHEN 0 THEN ns WHEN 1 THEN ['007'] ELSE texts END = ['007']", [1]),
         ("CAST(s AS JSON) = named_struct('b', 'y', 'a', 2)", [1]),
         ("CAST(ts AS JSON) = CAST(ts AS JSON)", [1, 2]),
         ("CAST(texts AS JSON) = ['x']", [2]),

@@ -163,12 +163,13 @@ struct search {
     struct timeline_scan scan;
 };
 
-/* Returns whether to go on. Only a forced load can add a part to a known file, so others need no search. */
+/* Returns whether to go on. Adding a part to a known file takes --force, or an overwrite, which cannot be
+ * reverted anyway. */
 static bool visit_for_part(struct search *search, const struct instant *entry)
 {
     const struct table *table = table_of(search->call);
 
-    if (table != NULL && strcmp(entry->file.name, search->name) == 0 &&
+    if (search->file.is_forced && table != NULL && strcmp(entry->file.name, search->name) == 0 &&
         digest_equal(&entry->file.digest, &search->file.digest) &&
         entry->file.selection != search->file.selection &&
         file_list_state(table, entry) == FILE_LOADED)
