@@ -19,6 +19,7 @@
 #include "sql/expr/json_key.h"
 
 enum { DOUBLE_DIGITS = 15 /* that survive a conversion to DOUBLE */ };
+static const struct column_type PRECISE_TIME = {.kind = TYPE_DATETIME, .scale = DATETIME_SCALE_MAX};
 static const char LARGEINT_MIN_TEXT[] = "-170141183460469231731687303715884105728";
 
 /* Gives a number the narrowest type that holds it. Returns NULL if the text is not a number. */
@@ -226,6 +227,26 @@ static struct expr *round_to_float(struct expr_program *p, struct expr *e)
     return expr_literal(p, e->type, &(struct expr_value){.f = rounded});
 }
 
+/* Whether `e` is constant text that is also a value of the type. */
+static bool spells(struct expr_program *p, struct expr *e, struct column_type type)
+{
+    const struct expr *value = is_constant_text(e) ? expr_cast(p, e, type) : NULL;
+
+    return value != NULL && !vector_is_null(value->column, 0);
+}
+
+/* coalesce(t, '9999-12-31') is text, as in MySQL. Its digits depend on the type of t, so comparing it as text
+ * would miss equal times. */
+static void restore_times(struct expr_program *p, struct expr **args, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (args[i]->family != CLASS_TEXT && !args[i]->is_untyped)
+            return;
+    for (uint32_t i = 0; i < count && p->err == 0; i++)
+        if (args[i]->holds_times)
+            args[i] = expr_cast(p, args[i], PRECISE_TIME);
+}
+
 /* Converts the operands of an operator that compares the first with each of the others. A FLOAT
  * must equal the number that it prints as: Spark passes its conditions on in that form. */
 static void convert_comparison(struct expr_program *p, struct expr **args, uint32_t count)
@@ -234,6 +255,9 @@ static void convert_comparison(struct expr_program *p, struct expr **args, uint3
         args[0]->type.kind == TYPE_FLOAT || (count == 2 && args[1]->type.kind == TYPE_FLOAT);
     bool has_boolean = false;
 
+    restore_times(p, args, count);
+    if (p->err != 0)
+        return;
     /* As in Doris, the text 'true' equals TRUE. SHOW has such columns. */
     for (uint32_t i = 0; i < count; i++)
         has_boolean |= args[i]->type.kind == TYPE_BOOLEAN;
@@ -404,6 +428,22 @@ static const struct type_node *unify_nested(struct expr_program *p, const struct
     return tree;
 }
 
+/* Whether the arguments that can be the result are times, and constants that spell times. */
+static bool chooses_times(struct expr_program *p, const struct expr_function *f,
+                          struct expr *const *args, uint32_t count)
+{
+    bool has_time = false;
+
+    for (uint32_t i = 0; i < count; i++)
+        has_time |= parameter(f->signature, i, count) == 'c' &&
+                    (args[i]->family == CLASS_TIME || args[i]->holds_times);
+    for (uint32_t i = 0; has_time && i < count; i++)
+        if (parameter(f->signature, i, count) == 'c' && args[i]->family != CLASS_TIME &&
+            !args[i]->holds_times && !args[i]->is_untyped && !spells(p, args[i], PRECISE_TIME))
+            return false;
+    return has_time;
+}
+
 static bool uses_order(const char *name)
 {
     return ascii_list_has("< <= > >= greatest least", ' ', slice_str(name));
@@ -505,6 +545,9 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
             typed = true;
         }
     }
+    const bool holds_times =
+        p->err == 0 && type_is_bytes(common) && chooses_times(p, f, args, count);
+
     for (uint32_t i = 0; i < count && p->err == 0; i++)
         args[i] = convert(p, args[i], tolower(parameter(f->signature, i, count)), common, real);
     if (p->refuses_text_folding && p->err == 0 && folds_text(args, count))
@@ -517,8 +560,10 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
             result = 'y';
     struct expr *e =
         expr_call(p, f, result == '1' ? args[0]->type : letter_type(result, common), args, count);
-    if (e != NULL && result == 'c')
+    if (e != NULL && result == 'c') {
         e->tree = tree;
+        e->holds_times = holds_times;
+    }
     return e;
 }
 
@@ -531,7 +576,21 @@ static struct expr *null_literal(struct expr_program *p)
     return e;
 }
 
-/* if(a = b, NULL, a), for arguments that a common type would change. */
+/* Whether a common type would change the arguments of nullif, or make equal ones differ. Text that is no value
+ * of the first type, as in nullif(n, ''), stays text. */
+static bool needs_own_types(struct expr_program *p, struct expr *const *args)
+{
+    if (type_is_document(args[0]->type) || type_is_document(args[1]->type))
+        return true;
+    if (args[1]->family == CLASS_TEXT)
+        return args[0]->holds_times
+                   ? spells(p, args[1], PRECISE_TIME)
+                   : args[0]->family != CLASS_TEXT && spells(p, args[1], args[0]->type);
+    return (args[0]->family == CLASS_EXACT || args[0]->type.kind == TYPE_FLOAT) &&
+           args[1]->family <= CLASS_REAL;
+}
+
+/* if(a = b, NULL, a) */
 static struct expr *null_if_equal(struct expr_program *p, struct expr **args)
 {
     struct expr *branches[] = {NULL, null_literal(p), args[0], NULL};
@@ -568,10 +627,7 @@ static struct expr *apply_with_times(struct expr_program *p, const struct expr_f
 {
     const struct schema_column *time = common_time(f, args, count);
 
-    if (time == NULL && strcasecmp(name, "nullif") == 0 &&
-        (json_key_applies(args[0]->type) || json_key_applies(args[1]->type) ||
-         type_is_nested(args[0]->type) || type_is_nested(args[1]->type) ||
-         (args[0]->family == CLASS_EXACT && args[1]->family <= CLASS_REAL)))
+    if (time == NULL && strcasecmp(name, "nullif") == 0 && needs_own_types(p, args))
         return null_if_equal(p, args);
     if (time == NULL || strcasecmp(name, "field") == 0) /* which compares text in MySQL too */
         return apply(p, f, name, args, count);

@@ -4,7 +4,6 @@
  * Operands without a common type are compared as text, where {2, 'y'} has other field names than the column
  * that it was inserted into, and a time has other digits. So a constant first gets the type of the value that
  * it is compared with, and operands whose text could still differ for equal values are refused. */
-#include <strings.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
@@ -80,13 +79,11 @@ static bool are_comparable(const struct type_node *a, const struct type_node *b)
         return true;
     if (!type_is_nested(a->type) && !type_is_nested(b->type))
         return MAX(expr_class_of(a->type), CLASS_REAL) == MAX(expr_class_of(b->type), CLASS_REAL);
-    uint32_t i = 1, k = 1;
+    bool ok = expr_common_fields(a, b) != NULL;
 
-    for (; a->type.kind == b->type.kind && i < a->size && k < b->size;
-         i += a[i].size, k += b[k].size)
-        if (strcasecmp(a[i].name, b[k].name) != 0 || !are_comparable(&a[i], &b[k]))
-            return false;
-    return i > 1 && i == a->size && k == b->size;
+    for (uint32_t i = 1, k = 1; ok && i < a->size; i += a[i].size, k += b[k].size)
+        ok = are_comparable(&a[i], &b[k]);
+    return ok;
 }
 
 static void print_type(const struct expr *e, struct buf *out)
@@ -100,7 +97,9 @@ static void print_type(const struct expr *e, struct buf *out)
     out->len = utf8_prefix_len(out->data, out->len, SHOWN_BYTES);
 }
 
-static void check_comparable(struct expr_program *p, const struct expr *model, const struct expr *e)
+/* `action` completes "could not". */
+static void check_comparable(struct expr_program *p, const char *action, const struct expr *model,
+                             const struct expr *e)
 {
     struct buf x = BUF_INIT, y = BUF_INIT;
 
@@ -111,11 +110,10 @@ static void check_comparable(struct expr_program *p, const struct expr *model, c
     if (buf_cstr(&x) == NULL || buf_cstr(&y) == NULL)
         expr_no_memory(p);
     else
-        expr_fail(
-            p, TG_INVALID,
-            "could not compare %s with %s: their fields or the types of their elements differ; "
-            "write a value that fits the column, or compare their elements",
-            buf_cstr(&x), buf_cstr(&y));
+        expr_fail(p, TG_INVALID,
+                  "could not %s %s with %s: their fields or the types of their elements differ; "
+                  "write a value that fits the column, or %s their elements",
+                  action, buf_cstr(&x), buf_cstr(&y), action);
     buf_close(&x);
     buf_close(&y);
 }
@@ -134,13 +132,13 @@ static void check_comparable_as_json(struct expr_program *p, const struct expr *
                   type_schema_name(computed->type));
 }
 
-/* Whether a literal such as {1, 'x'} has left its fields without names of their own. */
-static bool has_unnamed_fields(const struct expr *e)
+/* Whether equal nested values could have other text: it has times, or is a literal such as {1, 'x'}. */
+static bool has_several_forms(const struct expr *e)
 {
     for (uint32_t i = 1; expr_is_nested_literal(e) && i < e->tree->size; i++)
         if (strcmp(e->tree[i].name, EXPR_FIELD_PREFIX "1") == 0)
             return true;
-    return false;
+    return has_kind(e->tree, TYPE_DATETIME);
 }
 
 void expr_check_nested_beside_text(struct expr_program *p, struct expr *const *args, uint32_t count)
@@ -152,8 +150,7 @@ void expr_check_nested_beside_text(struct expr_program *p, struct expr *const *a
             (!args[i]->is_constant || type_is_document(args[i]->type)))
             text = args[i];
     for (uint32_t i = 0; text != NULL && i < count && p->err == 0; i++)
-        if (args[i]->tree != NULL &&
-            (has_kind(args[i]->tree, TYPE_DATETIME) || has_unnamed_fields(args[i])))
+        if (args[i]->tree != NULL && has_several_forms(args[i]))
             expr_fail(p, TG_INVALID,
                       "could not compare %s with a nested value that has times or unnamed fields, "
                       "because that has several forms as text; CAST it to JSON, or compare its "
@@ -198,7 +195,7 @@ void expr_match_nested(struct expr_program *p, struct expr **args, uint32_t coun
             args[i] = e = as_stored(p, e, model->tree);
         if (p->err != 0 || !p->refuses_ambiguous_comparisons || e->tree == NULL)
             continue;
-        check_comparable(p, model, e);
+        check_comparable(p, "compare", model, e);
         if (computed != NULL)
             check_comparable_as_json(p, computed, e);
     }
@@ -226,4 +223,8 @@ void expr_match_choices(struct expr_program *p, struct expr **args, uint32_t cou
     if (keeps_type)
         memcpy(args, converted, count * sizeof(struct expr *));
     free(converted);
+    /* As text, times and positions would no longer equal their literals. */
+    for (uint32_t i = 0; p->refuses_ambiguous_comparisons && i < count && p->err == 0; i++)
+        if (args[i]->tree != NULL && (has_several_forms(args[i]) || has_several_forms(model)))
+            check_comparable(p, "combine", model, args[i]);
 }

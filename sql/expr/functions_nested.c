@@ -4,6 +4,7 @@
  * A value is packed as a column stores it, and its element types are in expr.tree. A new value is first
  * written loosely, with every scalar in quotes, and then parsed as a load would parse it. Equal values of
  * one type therefore have equal bytes. */
+#include <ctype.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,6 +31,33 @@ static void set_size(struct buf *tree, size_t offset)
         node_at(tree, offset)->size = (uint32_t)((tree->len - offset) / sizeof(struct type_node));
 }
 
+/* Whether it is like the names that the fields of {1, 'x'} get. */
+static bool is_numbered(const char *name)
+{
+    const size_t len = strlen(EXPR_FIELD_PREFIX);
+
+    return strncasecmp(name, EXPR_FIELD_PREFIX, len) == 0 && isdigit((unsigned char)name[len]);
+}
+
+const struct type_node *expr_common_fields(const struct type_node *a, const struct type_node *b)
+{
+    bool are_equal = true, a_is_numbered = true, b_is_numbered = true;
+    uint32_t i = 1, k = 1;
+
+    for (unsigned number = 1; i < a->size && k < b->size;
+         i += a[i].size, k += b[k].size, number++) {
+        char name[NAME_BYTES];
+
+        snprintf(name, sizeof name, EXPR_FIELD_PREFIX "%u", number);
+        are_equal &= strcasecmp(a[i].name, b[k].name) == 0;
+        a_is_numbered &= strcmp(a[i].name, name) == 0 && !is_numbered(b[k].name);
+        b_is_numbered &= strcmp(b[k].name, name) == 0 && !is_numbered(a[i].name);
+    }
+    if (a->type.kind != b->type.kind || i != a->size || k != b->size)
+        return NULL;
+    return are_equal || b_is_numbered ? a : a_is_numbered ? b : NULL;
+}
+
 /* Appends a type that holds the values of both. False if there is none. */
 static bool merge(const struct type_node *a, const struct type_node *b, struct buf *out)
 {
@@ -42,16 +70,23 @@ static bool merge(const struct type_node *a, const struct type_node *b, struct b
         buf_append(out, known, known->size * sizeof *known);
         return true;
     }
-    if (a->type.kind != b->type.kind && (type_is_nested(a->type) || type_is_nested(b->type)))
+    const struct type_node *named =
+        type_is_nested(a->type) || type_is_nested(b->type) ? expr_common_fields(a, b) : a;
+
+    if (named == NULL)
         return false;
     node.type = expr_common_type(a->type, b->type);
     buf_append(out, &node, sizeof node);
-    uint32_t i = 1, k = 1;
-    for (; i < a->size && k < b->size; i += a[i].size, k += b[k].size)
-        if (strcasecmp(a[i].name, b[k].name) != 0 || !merge(&a[i], &b[k], out))
+    for (uint32_t i = 1, k = 1; i < a->size; i += a[i].size, k += b[k].size) {
+        const size_t child = out->len;
+
+        if (!merge(&a[i], &b[k], out))
             return false;
+        if (out->err == 0)
+            memcpy(node_at(out, child)->name, named == a ? a[i].name : b[k].name, NAME_BYTES);
+    }
     set_size(out, start);
-    return i == a->size && k == b->size;
+    return true;
 }
 
 /* Appends the common type of args[0], args[step], ... False if there is none. */

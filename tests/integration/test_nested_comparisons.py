@@ -67,6 +67,12 @@ def keys(c, query):
         ("if(k = 1, ds, ['soon'])[1] = 'soon'", [2]),
         ("CASE k WHEN 0 THEN ns WHEN 1 THEN ['007'] ELSE ['x'] END = ['007']", [1]),
         ("CASE k WHEN 0 THEN ns WHEN 1 THEN ['007'] ELSE texts END = ['007']", [1]),
+        ("s = {k + 1, 'y'}", [1]),
+        ("{k + 1, NULL} = s", [2]),
+        ("s = {2.5, 'y'}", []),
+        ("m = map(1, {k + 1}, 3, {4})", [1]),
+        ("if(k = 2, {k, 'y'}, s) = {2, 'y'}", [1, 2]),
+        ("if(k = 1, s, {99999999999, ''})['a'] > 2", [2]),
         ("CAST(s AS JSON) = named_struct('b', 'y', 'a', 2)", [1]),
         ("CAST(ts AS JSON) = CAST(ts AS JSON)", [1, 2]),
         ("CAST(texts AS JSON) = ['x']", [2]),
@@ -83,15 +89,14 @@ def test_comparison(c, condition, expected):
 @pytest.mark.parametrize(
     "condition",
     [
-        "s = {k, 'y'}",
         "s = {2}",
-        "s = {2.5, 'y'}",
+        "s = {'x', 'y'}",
+        "s = named_struct('b', k, 'a', 'y')",
         "s = [2]",
         "ts = ['soon']",
         "ns = texts",
-        "s = {k, NULL}",
         "[NULL] = s",
-        "coalesce(s, {k, ''}) = {2, 'y'}",
+        "CAST(s AS STRING) = {k, 'y'}",
         "CAST(s AS JSON) = {2, 'y'}",
         "CAST(s AS STRING) IN ({2, 'y'}, {3, NULL})",
         """ts = CAST('["2026-01-02 03:04:05"]' AS JSON)""",
@@ -121,6 +126,11 @@ def test_computed_value_is_compared_with_json(c):
 def test_chosen_constant_has_the_columns_fields(c):
     rows = c.sql("SELECT if(k = 1, s, {0, ''}) FROM d.t ORDER BY k")["data"]
     assert rows == [['{"a":2,"b":"y"}'], ['{"a":0,"b":""}']]
+
+
+@pytest.mark.parametrize("choice", ["ts, ['soon']", "texts, ts", "s, {k}"])
+def test_choice_that_would_become_text_is_refused(c, choice):
+    assert "could not combine " in c.sql(f"SELECT coalesce({choice}) FROM d.t", fails=True)
 
 
 def test_index_cannot_depend_on_the_readers_zone(c):

@@ -45,6 +45,38 @@ def add_index(c, term):
     tide.wait_until("the index is built", lambda: "FINISHED" in str(c.sql("SHOW INDEX FROM d.t")))
 
 
+def test_choices_of_times_and_constants(c, db):
+    query(db, "CREATE TABLE t (k INT PRIMARY KEY, t DATETIME(3), d DATE, n DECIMAL(5,2), f FLOAT)")
+    insert(db, [(1, "2026-01-01", "2026-01-01", 1.5, -999.9), (2, None, None, 2, 0)])
+    end, start = "'9999-12-31'", "'2026-01-01 00:00:00'"
+    years = ", ".join(f"'{year}-01-01 00:00:00'" for year in range(1900, 2100))
+    for condition, expected in {
+        f"coalesce(t, {end}) = {start}": [1],
+        f"coalesce(t, {end}) > {start}": [2],
+        f"{start} <= ifnull(d, {end})": [1, 2],
+        f"if(k = 1, t, {end}) = coalesce(d, '9999-12-31 00:00:00')": [1, 2],
+        f"coalesce(if(k = 1, t, NULL), if(k = 3, d, {end})) IN ({years})": [1],
+        f"coalesce(t, {end}) LIKE '%.000'": [1],
+        "coalesce(t, 'open') = 'open'": [2],
+        f"nullif(t, {start}) IS NULL": [1, 2],
+        f"nullif(coalesce(t, {end}), {start}) IS NULL": [1],
+        "nullif(d, '2026-1-1') IS NULL": [1, 2],
+        "nullif(n, '1.5') IS NULL": [1],
+        "nullif(n, '') IS NULL": [],
+        "nullif(f, -999.9) IS NULL": [1],
+    }.items():
+        assert keys(db, condition) == expected, condition
+        read = c.scan("t", f"&columns=k&where={quote(condition)}")
+        assert read == [[str(k)] for k in expected], condition
+    chosen = f"SELECT k, coalesce(t, {end}) AS v FROM t"
+    for source in chosen, f"{chosen} LIMIT 9", f"{chosen} UNION {chosen}":
+        assert column(db, f"SELECT k FROM ({source}) x WHERE v > {start}") == [2]
+    grouped = f"SELECT min(k) FROM ({chosen}) x GROUP BY v HAVING v = {start}"
+    assert column(db, grouped) == [1]
+    printed = column(db, f"SELECT coalesce(t, {end}) FROM t ORDER BY k")
+    assert printed == ["2026-01-01 00:00:00.000", "9999-12-31"]
+
+
 def test_json_conditions(c, db):
     query(db, "CREATE TABLE t (k INT PRIMARY KEY, j JSON)")
     rows = [(1, '{"s":"paid","n":9}'), (2, '{"s":"void","n":10}'), (3, '{"s":null,"n":0}')]
