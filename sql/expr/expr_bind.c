@@ -576,18 +576,22 @@ static struct expr *null_literal(struct expr_program *p)
     return e;
 }
 
-/* Whether a common type would change the arguments of nullif, or make equal ones differ. Text that is no value
- * of the first type, as in nullif(n, ''), stays text. */
+/* Whether `text` certainly has values of the type of `typed`. */
+static bool is_text_of(struct expr_program *p, struct expr *text, const struct expr *typed)
+{
+    if (typed->holds_times || typed->family == CLASS_TIME)
+        return text->holds_times || spells(p, text, PRECISE_TIME);
+    return typed->family != CLASS_TEXT && !typed->is_untyped && spells(p, text, typed->type);
+}
+
+/* Whether a common type would change the arguments of nullif, or make equal ones differ. Other text, as in
+ * nullif(n, ''), stays text. */
 static bool needs_own_types(struct expr_program *p, struct expr *const *args)
 {
-    if (type_is_document(args[0]->type) || type_is_document(args[1]->type))
-        return true;
-    if (args[1]->family == CLASS_TEXT)
-        return args[0]->holds_times
-                   ? spells(p, args[1], PRECISE_TIME)
-                   : args[0]->family != CLASS_TEXT && spells(p, args[1], args[0]->type);
-    return (args[0]->family == CLASS_EXACT || args[0]->type.kind == TYPE_FLOAT) &&
-           args[1]->family <= CLASS_REAL;
+    return type_is_document(args[0]->type) || type_is_document(args[1]->type) ||
+           is_text_of(p, args[0], args[1]) || is_text_of(p, args[1], args[0]) ||
+           ((args[0]->family == CLASS_EXACT || args[0]->type.kind == TYPE_FLOAT) &&
+            args[1]->family <= CLASS_REAL);
 }
 
 /* if(a = b, NULL, a) */
@@ -787,6 +791,9 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
     case SQL_NODE_CAST:
         p->err = type_validate(node->type, &p->msg);
         e = node->set != NULL ? expr_set(p, node->set) : expr_bind(p, node->args[0], resolve, ctx);
+        if (expr_holds_times(e)) /* a cast to its own type would leave that mark */
+            e = expr_cast(p, e,
+                          (struct column_type){.kind = TYPE_VARCHAR, .length = VARCHAR_LENGTH_MAX});
         return expr_add_zones(expr_declare(expr_cast(p, e, node->type), node->declared),
                               expr_zones(e) | node->zones);
     case SQL_NODE_CALL:

@@ -132,13 +132,19 @@ static void check_comparable_as_json(struct expr_program *p, const struct expr *
                   type_schema_name(computed->type));
 }
 
-/* Whether equal nested values could have other text: it has times, or is a literal such as {1, 'x'}. */
-static bool has_several_forms(const struct expr *e)
+/* Whether it is or has a literal such as {1, 'x'}. */
+static bool has_positions(const struct expr *e)
 {
     for (uint32_t i = 1; expr_is_nested_literal(e) && i < e->tree->size; i++)
         if (strcmp(e->tree[i].name, EXPR_FIELD_PREFIX "1") == 0)
             return true;
-    return has_kind(e->tree, TYPE_DATETIME);
+    return false;
+}
+
+/* Whether equal nested values could have other text. */
+static bool has_several_forms(const struct expr *e)
+{
+    return has_positions(e) || has_kind(e->tree, TYPE_DATETIME);
 }
 
 void expr_check_nested_beside_text(struct expr_program *p, struct expr *const *args, uint32_t count)
@@ -158,14 +164,19 @@ void expr_check_nested_beside_text(struct expr_program *p, struct expr *const *a
                       type_schema_name(text->type));
 }
 
-/* Returns the first argument with element types, preferably no constant, or NULL. */
+/* Positions match any names, so as a model they would let other arguments differ from each other. */
+static int model_rank(const struct expr *e)
+{
+    return 2 * !has_positions(e) + !e->is_constant;
+}
+
+/* Returns the first argument with element types that has the highest rank, or NULL. */
 static const struct expr *find_model(struct expr *const *args, uint32_t count)
 {
     const struct expr *model = NULL;
 
     for (uint32_t i = 0; i < count; i++)
-        if (args[i]->tree != NULL &&
-            (model == NULL || (model->is_constant && !args[i]->is_constant)))
+        if (args[i]->tree != NULL && (model == NULL || model_rank(args[i]) > model_rank(model)))
             model = args[i];
     return model;
 }

@@ -175,7 +175,7 @@ static const struct schema_column *common_declared(struct sql_context *ctx,
 
 static bool compare_alike(const struct sql_source_column *a, const struct sql_source_column *b)
 {
-    return type_equal(a->type, b->type) &&
+    return type_equal(a->type, b->type) && a->holds_times == b->holds_times &&
            declared_type_is_time(a->declared) == declared_type_is_time(b->declared) &&
            declared_type_is_uuid(a->declared) == declared_type_is_uuid(b->declared);
 }

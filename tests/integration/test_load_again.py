@@ -271,7 +271,7 @@ def test_file_that_is_loaded_in_parts_is_refused_until_each_is_forced(c):
     assert all(SKIPPED in t.run("parts.csv", "--where", f"v = {v}") for v in (1, 2, 3))
     assert t.values() == [1, 2, 3]
 
-    tide.run("tidegate", "revert", f"d.{t.name}", "--url", c.address(), "--file", "parts.csv")
+    tide.run("tidegate", "revert", f"d.{t.name}", "--url", c.address(), "--version", "3")
     assert SKIPPED in t.run("parts.csv", "--where", "v = 1")
     t.run("parts.csv", "--where", "v = '4'", "--force")
     assert "with another --where" in t.run("parts.csv", "--where", "v = ' 4'", status=1)

@@ -90,6 +90,7 @@ def test_comparison(c, condition, expected):
     "condition",
     [
         "s = {2}",
+        "{k + 1, 'y'} IN (s, named_struct('x', k, 'y', ''))",
         "s = {'x', 'y'}",
         "s = named_struct('b', k, 'a', 'y')",
         "s = [2]",

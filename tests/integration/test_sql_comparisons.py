@@ -62,6 +62,9 @@ def test_choices_of_times_and_constants(c, db):
         f"nullif(coalesce(t, {end}), {start}) IS NULL": [1],
         "nullif(d, '2026-1-1') IS NULL": [1, 2],
         "nullif(n, '1.5') IS NULL": [1],
+        "nullif('1.5', n) IS NULL": [1],
+        f"nullif(t, coalesce(d, {end})) IS NULL": [1, 2],
+        f"CAST(coalesce(t, {end}) AS STRING) >= '2027'": [2],
         "nullif(n, '') IS NULL": [],
         "nullif(f, -999.9) IS NULL": [1],
     }.items():
@@ -71,6 +74,8 @@ def test_choices_of_times_and_constants(c, db):
     chosen = f"SELECT k, coalesce(t, {end}) AS v FROM t"
     for source in chosen, f"{chosen} LIMIT 9", f"{chosen} UNION {chosen}":
         assert column(db, f"SELECT k FROM ({source}) x WHERE v > {start}") == [2]
+    mixed = f"SELECT k, v FROM ({chosen}) x UNION ALL SELECT 3, 'open'"
+    assert column(db, f"SELECT k FROM ({mixed}) y WHERE v = 'open'") == [3]
     grouped = f"SELECT min(k) FROM ({chosen}) x GROUP BY v HAVING v = {start}"
     assert column(db, grouped) == [1]
     printed = column(db, f"SELECT coalesce(t, {end}) FROM t ORDER BY k")
