@@ -280,6 +280,23 @@ static int flush_and_free(struct tablet_router *r, uint32_t bucket)
 
 /* ---- Routing ---- */
 
+/* RANDOM fills the memtables of a partition in turn, and growing new buffers for each would copy every row
+ * twice more. So a memtable with few rows moves into the buffers of the one before it. */
+static int take_emptied_buffers(struct tablet_router *r, struct memtable *memtable)
+{
+    struct memtable small = *memtable;
+
+    if (r->emptied == NULL || r->emptied->rows > 0 || r->emptied->memory / 4 <= small.memory)
+        return 0;
+    r->memory -= r->emptied->memory;
+    *memtable = *r->emptied;
+    memtable_init(r->emptied, small.schema);
+    const int err = small.rows > 0 ? memtable_append(memtable, small.columns, NULL, small.rows) : 0;
+
+    memtable_close(&small);
+    return err;
+}
+
 /* Appends rows to a bucket's memtable, flushing whenever it fills up. */
 static int append(struct tablet_router *r, uint32_t bucket, const struct vector *columns,
                   const uint32_t *order, uint32_t count)
@@ -297,10 +314,14 @@ static int append(struct tablet_router *r, uint32_t bucket, const struct vector 
             order = r->order;
         }
         r->memory -= memtable->memory;
-        err = memtable_append(memtable, columns, order, take);
+        if ((err = take_emptied_buffers(r, memtable)) == 0)
+            err = memtable_append(memtable, columns, order, take);
         r->memory += memtable->memory;
-        if (err == 0 && memtable->rows == KNOB(MEMTABLE_ROWS_MAX))
+        if (err == 0 && memtable->rows == KNOB(MEMTABLE_ROWS_MAX)) {
             err = flush(r, bucket);
+            if (r->plan->distribution_count == 0 && r->plan->partitions.count == 1)
+                r->emptied = memtable;
+        }
         count -= take;
         if (order != NULL)
             order += take;

@@ -66,6 +66,7 @@ struct tablet_router {
     struct tablet_output **outputs; /* per bucket; NULL until it gets a row */
     uint32_t *touched;              /* buckets with an output, in order of their first row */
     uint32_t touched_count;
+    struct memtable *emptied; /* the last that became full, if the tablets take turns; or NULL */
     struct thread_pool *helpers;
     struct tablet_flush own;                         /* for flushes on the calling thread */
     struct tablet_flush flushes[ROUTER_FLUSHES_MAX]; /* a ring */

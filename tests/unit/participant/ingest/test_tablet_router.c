@@ -132,8 +132,14 @@ static void test_random_buckets_are_those_of_sorted_batches(void **state)
                                                MEMTABLES_BYTES),
                              0);
         }
+        /* The buckets take turns, so they need the buffers of one memtable. */
+        assert_true(router.memory < (size_t)2 * MEMTABLE_ROWS_MAX * 2 * sizeof(int32_t));
         assert_int_equal(tablet_router_finish(&router), 0);
         assert_true(router.touched_count > 1);
+        uint64_t rows = 0;
+        for (uint32_t i = 0; i < router.touched_count; i++)
+            rows += tablet_router_meta(&router, router.touched[i])->rows;
+        assert_int_equal(rows, BATCHES / 5 * (4 * BATCH_ROWS + 3));
         tablet_router_close(&router);
     }
     assert_memory_equal(contents[0], contents[1], sizeof contents[0]);
