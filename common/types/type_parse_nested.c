@@ -361,7 +361,7 @@ static bool match_numbered(struct parser *p, const struct type_node *node, struc
         char expected[24];
         struct slice name;
 
-        snprintf(expected, sizeof expected, "\"col%u\"", number++);
+        snprintf(expected, sizeof expected, "\"" TYPE_FIELD_PREFIX "%u\"", number++);
         if (split(&values[at], ':', &name) != SPLIT_MORE || !slice_equal_str(name, expected))
             return false;
     }

@@ -10,6 +10,8 @@ enum {
     TYPE_DEPTH_MAX = 9,   /* levels of nesting, as in Doris */
     TYPE_NODES_MAX = 4096 /* in all columns of a schema */
 };
+/* The fields of {1, 'x'} are named by this and their positions, as in Doris. */
+#define TYPE_FIELD_PREFIX "col"
 
 /* A tree is an array of nodes in preorder. An ARRAY has one child, a MAP two (key and value), and a
  * STRUCT one for each field. */

@@ -138,10 +138,6 @@ bool expr_is_computed(const struct expr *e);
 bool expr_may_round(const struct expr *e, const struct schema_column *column);
 /* Says so of an input, if `is_computed`. Returns `e`, which may be NULL. */
 struct expr *expr_mark_computed(struct expr *e, bool is_computed);
-/* Whether `e` is text that a choice such as coalesce(t, '9999-12-31') has made of times. It is compared as a
- * time. Both accept NULL; the second says so of an input. */
-bool expr_holds_times(const struct expr *e);
-void expr_mark_times(struct expr *e, bool holds_times);
 /* Rounds a computed value to the fraction that `column` keeps, as an EXPR_LOSS_DIGITS. The result may still be
  * outside the column's range. Returns any other value unchanged. */
 struct expr *expr_round_computed(struct expr_program *p, struct expr *value,

@@ -235,18 +235,6 @@ static bool spells(struct expr_program *p, struct expr *e, struct column_type ty
     return value != NULL && !vector_is_null(value->column, 0);
 }
 
-/* coalesce(t, '9999-12-31') is text, as in MySQL. Its digits depend on the type of t, so comparing it as text
- * would miss equal times. */
-static void restore_times(struct expr_program *p, struct expr **args, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++)
-        if (args[i]->family != CLASS_TEXT && !args[i]->is_untyped)
-            return;
-    for (uint32_t i = 0; i < count && p->err == 0; i++)
-        if (args[i]->holds_times)
-            args[i] = expr_cast(p, args[i], PRECISE_TIME);
-}
-
 /* Converts the operands of an operator that compares the first with each of the others. A FLOAT
  * must equal the number that it prints as: Spark passes its conditions on in that form. */
 static void convert_comparison(struct expr_program *p, struct expr **args, uint32_t count)
@@ -255,9 +243,6 @@ static void convert_comparison(struct expr_program *p, struct expr **args, uint3
         args[0]->type.kind == TYPE_FLOAT || (count == 2 && args[1]->type.kind == TYPE_FLOAT);
     bool has_boolean = false;
 
-    restore_times(p, args, count);
-    if (p->err != 0)
-        return;
     /* As in Doris, the text 'true' equals TRUE. SHOW has such columns. */
     for (uint32_t i = 0; i < count; i++)
         has_boolean |= args[i]->type.kind == TYPE_BOOLEAN;
@@ -428,20 +413,22 @@ static const struct type_node *unify_nested(struct expr_program *p, const struct
     return tree;
 }
 
-/* Whether the arguments that can be the result are times, and constants that spell times. */
-static bool chooses_times(struct expr_program *p, const struct expr_function *f,
-                          struct expr *const *args, uint32_t count)
+/* Makes coalesce(t, '9999-12-31') a time, if each string that can be the result is a constant time. In MySQL it
+ * is text, in which equal times differ in their digits. */
+static void convert_chosen_times(struct expr_program *p, const struct expr_function *f,
+                                 struct expr **args, uint32_t count)
 {
     bool has_time = false;
 
     for (uint32_t i = 0; i < count; i++)
-        has_time |= parameter(f->signature, i, count) == 'c' &&
-                    (args[i]->family == CLASS_TIME || args[i]->holds_times);
+        has_time |= parameter(f->signature, i, count) == 'c' && args[i]->family == CLASS_TIME;
     for (uint32_t i = 0; has_time && i < count; i++)
         if (parameter(f->signature, i, count) == 'c' && args[i]->family != CLASS_TIME &&
-            !args[i]->holds_times && !args[i]->is_untyped && !spells(p, args[i], PRECISE_TIME))
-            return false;
-    return has_time;
+            !args[i]->is_untyped && !spells(p, args[i], PRECISE_TIME))
+            return;
+    for (uint32_t i = 0; has_time && i < count && p->err == 0; i++)
+        if (parameter(f->signature, i, count) == 'c' && !args[i]->is_untyped)
+            args[i] = as_time(p, args[i]);
 }
 
 static bool uses_order(const char *name)
@@ -531,6 +518,8 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
         convert_comparison(p, args, count);
     else if (f->signature[0] == 'o')
         make_comparable(p, args, count);
+    else
+        convert_chosen_times(p, f, args, count);
     for (uint32_t i = 0; i < count && p->err == 0; i++) {
         char letter = parameter(f->signature, i, count);
         if (isupper((unsigned char)letter) &&
@@ -545,9 +534,6 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
             typed = true;
         }
     }
-    const bool holds_times =
-        p->err == 0 && type_is_bytes(common) && chooses_times(p, f, args, count);
-
     for (uint32_t i = 0; i < count && p->err == 0; i++)
         args[i] = convert(p, args[i], tolower(parameter(f->signature, i, count)), common, real);
     if (p->refuses_text_folding && p->err == 0 && folds_text(args, count))
@@ -560,10 +546,8 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
             result = 'y';
     struct expr *e =
         expr_call(p, f, result == '1' ? args[0]->type : letter_type(result, common), args, count);
-    if (e != NULL && result == 'c') {
+    if (e != NULL && result == 'c')
         e->tree = tree;
-        e->holds_times = holds_times;
-    }
     return e;
 }
 
@@ -579,8 +563,8 @@ static struct expr *null_literal(struct expr_program *p)
 /* Whether `text` certainly has values of the type of `typed`. */
 static bool is_text_of(struct expr_program *p, struct expr *text, const struct expr *typed)
 {
-    if (typed->holds_times || typed->family == CLASS_TIME)
-        return text->holds_times || spells(p, text, PRECISE_TIME);
+    if (typed->family == CLASS_TIME)
+        return spells(p, text, PRECISE_TIME);
     return typed->family != CLASS_TEXT && !typed->is_untyped && spells(p, text, typed->type);
 }
 
@@ -791,9 +775,6 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
     case SQL_NODE_CAST:
         p->err = type_validate(node->type, &p->msg);
         e = node->set != NULL ? expr_set(p, node->set) : expr_bind(p, node->args[0], resolve, ctx);
-        if (expr_holds_times(e)) /* a cast to its own type would leave that mark */
-            e = expr_cast(p, e,
-                          (struct column_type){.kind = TYPE_VARCHAR, .length = VARCHAR_LENGTH_MAX});
         return expr_add_zones(expr_declare(expr_cast(p, e, node->type), node->declared),
                               expr_zones(e) | node->zones);
     case SQL_NODE_CALL:

@@ -136,7 +136,7 @@ static void check_comparable_as_json(struct expr_program *p, const struct expr *
 static bool has_positions(const struct expr *e)
 {
     for (uint32_t i = 1; expr_is_nested_literal(e) && i < e->tree->size; i++)
-        if (strcmp(e->tree[i].name, EXPR_FIELD_PREFIX "1") == 0)
+        if (strcmp(e->tree[i].name, TYPE_FIELD_PREFIX "1") == 0)
             return true;
     return false;
 }

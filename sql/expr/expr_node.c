@@ -424,17 +424,6 @@ struct expr *expr_mark_computed(struct expr *e, bool is_computed)
     return e;
 }
 
-bool expr_holds_times(const struct expr *e)
-{
-    return e != NULL && e->holds_times;
-}
-
-void expr_mark_times(struct expr *e, bool holds_times)
-{
-    if (e != NULL)
-        e->holds_times = holds_times;
-}
-
 struct expr *expr_literal(struct expr_program *p, struct column_type type, struct expr_value *value)
 {
     struct expr *e = new_node(p, type, 0);

@@ -153,7 +153,6 @@ struct expr {
     bool has_instant;    /* a DATETIME that may stem from an instant, in the program's zone */
     bool is_timestamp;   /* a TIMESTAMP column, or a choice that includes one */
     bool trims_fraction; /* as text, it has no fraction of only zeros */
-    bool holds_times;    /* see expr_holds_times */
     bool has_parsed_times; /* a nested literal whose times were read in the program's zone */
     const char *name;      /* see expr_name_input; may be NULL */
     /* If not 0, the node is a set or a conversion of one: `column` has this many rows in every batch. */
@@ -251,8 +250,6 @@ uint8_t *expr_marks(struct expr *e);
 struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e);
 /* In a type tree: that of NULL, or of the elements of an empty value. It matches any type. */
 enum { EXPR_UNKNOWN_KIND = 0 };
-/* The fields of {1, 'x'} are named by this and their positions, as in Doris. */
-#define EXPR_FIELD_PREFIX "col"
 /* For types of which one at least is nested: if they are of one kind and have the same fields, or one has such
  * positions for the other's, returns the one that names them. Otherwise NULL. */
 const struct type_node *expr_common_fields(const struct type_node *a, const struct type_node *b);

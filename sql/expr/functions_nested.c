@@ -34,9 +34,9 @@ static void set_size(struct buf *tree, size_t offset)
 /* Whether it is like the names that the fields of {1, 'x'} get. */
 static bool is_numbered(const char *name)
 {
-    const size_t len = strlen(EXPR_FIELD_PREFIX);
+    const size_t len = strlen(TYPE_FIELD_PREFIX);
 
-    return strncasecmp(name, EXPR_FIELD_PREFIX, len) == 0 && isdigit((unsigned char)name[len]);
+    return strncasecmp(name, TYPE_FIELD_PREFIX, len) == 0 && isdigit((unsigned char)name[len]);
 }
 
 const struct type_node *expr_common_fields(const struct type_node *a, const struct type_node *b)
@@ -48,7 +48,7 @@ const struct type_node *expr_common_fields(const struct type_node *a, const stru
          i += a[i].size, k += b[k].size, number++) {
         char name[NAME_BYTES];
 
-        snprintf(name, sizeof name, EXPR_FIELD_PREFIX "%u", number);
+        snprintf(name, sizeof name, TYPE_FIELD_PREFIX "%u", number);
         are_equal &= strcasecmp(a[i].name, b[k].name) == 0;
         a_is_numbered &= strcmp(a[i].name, name) == 0 && !is_numbered(b[k].name);
         b_is_numbered &= strcmp(b[k].name, name) == 0 && !is_numbered(a[i].name);
@@ -221,7 +221,7 @@ static bool append_fields(struct expr_program *p, struct expr **args, uint32_t c
         const size_t at = tree->len;
         char name[NAME_BYTES];
 
-        snprintf(name, sizeof name, EXPR_FIELD_PREFIX "%u", i + 1);
+        snprintf(name, sizeof name, TYPE_FIELD_PREFIX "%u", i + 1);
         if (step == 2) {
             const bool is_text = args[i]->is_constant && args[i]->family == CLASS_TEXT;
             const struct slice text = is_text ? expr_constant(args[i]).s : slice_str("");

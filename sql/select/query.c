@@ -175,7 +175,7 @@ static const struct schema_column *common_declared(struct sql_context *ctx,
 
 static bool compare_alike(const struct sql_source_column *a, const struct sql_source_column *b)
 {
-    return type_equal(a->type, b->type) && a->holds_times == b->holds_times &&
+    return type_equal(a->type, b->type) &&
            declared_type_is_time(a->declared) == declared_type_is_time(b->declared) &&
            declared_type_is_uuid(a->declared) == declared_type_is_uuid(b->declared);
 }
@@ -208,7 +208,6 @@ static void unify_columns(struct source *s, const struct select_plan *plan)
             to->type.kind == 0 || to->mysql_form == from->mysql_form ? from->mysql_form : 0;
         to->zones |= from->zones;
         to->is_computed |= from->is_computed;
-        to->holds_times = from->holds_times && (to->type.kind == 0 || to->holds_times);
         to->tree = to->type.kind == 0 || type_tree_equal(to->tree, from->tree) ? from->tree : NULL;
         to->type = to->type.kind == 0 ? from->type : expr_common_type(to->type, from->type);
         if (mixes_uuid && to->declared != NULL)

@@ -13,7 +13,6 @@ struct sql_source_column {
     const struct schema_column *declared; /* for expr_declare; may be NULL */
     uint8_t zones;                        /* for expr_add_zones */
     bool is_computed;                     /* for expr_mark_computed */
-    bool holds_times;                     /* for expr_mark_times */
 };
 
 struct sql_scan {

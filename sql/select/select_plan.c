@@ -141,9 +141,6 @@ static struct expr *find_input(const struct scope *s, struct select_item item)
     expr_mark_computed(
         e, grouped ? expr_is_computed(projection_output(&b->plan->arguments, (uint32_t)at))
                    : b->table->columns[at].is_computed);
-    expr_mark_times(e, grouped
-                           ? expr_holds_times(projection_output(&b->plan->arguments, (uint32_t)at))
-                           : b->table->columns[at].holds_times);
     return expr_declare(e, grouped
                                ? expr_source(projection_output(&b->plan->arguments, (uint32_t)at))
                                : b->table->columns[at].declared);
@@ -571,7 +568,6 @@ static void bind_items(struct binder *b, const struct sql_scan *outer,
             plan->columns[i].declared = expr_source(e);
             plan->columns[i].zones = expr_zones(b->values[i]);
             plan->columns[i].is_computed = expr_is_computed(b->values[i]);
-            plan->columns[i].holds_times = expr_holds_times(b->values[i]);
         }
     }
     memory_free(needed);

@@ -3,6 +3,7 @@
 
 import decimal
 import random
+from datetime import date, datetime
 from decimal import Decimal
 from fractions import Fraction
 from urllib.parse import quote
@@ -56,7 +57,8 @@ def test_choices_of_times_and_constants(c, db):
         f"{start} <= ifnull(d, {end})": [1, 2],
         f"if(k = 1, t, {end}) = coalesce(d, '9999-12-31 00:00:00')": [1, 2],
         f"coalesce(if(k = 1, t, NULL), if(k = 3, d, {end})) IN ({years})": [1],
-        f"coalesce(t, {end}) LIKE '%.000'": [1],
+        f"least(coalesce(t, {end}), {end}) = {start}": [1],
+        f"coalesce(CAST(t AS STRING), {end}) = {end}": [2],
         "coalesce(t, 'open') = 'open'": [2],
         f"nullif(t, {start}) IS NULL": [1, 2],
         f"nullif(coalesce(t, {end}), {start}) IS NULL": [1],
@@ -76,10 +78,21 @@ def test_choices_of_times_and_constants(c, db):
         assert column(db, f"SELECT k FROM ({source}) x WHERE v > {start}") == [2]
     mixed = f"SELECT k, v FROM ({chosen}) x UNION ALL SELECT 3, 'open'"
     assert column(db, f"SELECT k FROM ({mixed}) y WHERE v = 'open'") == [3]
+    for condition in (
+        f"{start} = (SELECT min(coalesce(t, {end})) FROM t)",
+        f"{start} = (SELECT coalesce(t, {end}) FROM t WHERE k = 1)",
+        f"{start} IN (SELECT coalesce(t, {end}) FROM t)",
+        f"{start} IN (SELECT v FROM ({chosen} UNION ALL SELECT k, t FROM t WHERE k = 2) x)",
+    ):
+        assert keys(db, condition) == [1, 2], condition
     grouped = f"SELECT min(k) FROM ({chosen}) x GROUP BY v HAVING v = {start}"
     assert column(db, grouped) == [1]
     printed = column(db, f"SELECT coalesce(t, {end}) FROM t ORDER BY k")
-    assert printed == ["2026-01-01 00:00:00.000", "9999-12-31"]
+    assert printed == [datetime(2026, 1, 1), datetime(9999, 12, 31)]
+    days = column(db, f"SELECT coalesce(d, {end}) FROM t ORDER BY k")
+    assert days == [date(2026, 1, 1), date(9999, 12, 31)]
+    precise = column(db, "SELECT ifnull(t, '2026-01-02 03:04:05.000006') FROM t WHERE k = 2")
+    assert precise == [datetime(2026, 1, 2, 3, 4, 5, 6)]
 
 
 def test_json_conditions(c, db):
