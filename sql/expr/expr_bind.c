@@ -502,7 +502,7 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
     if (f->bind != NULL)
         return f->bind(p, f, args, count);
     if (f->signature[0] == '=' && p->refuses_ambiguous_comparisons)
-        expr_check_nested_beside_text(p, args, count);
+        expr_check_beside_nested(p, args, count);
     if (f->signature[0] == '=' && p->err == 0 && compares_json(args, count))
         return expr_compare_json(p, f, letter_type(result, common), args, count);
     const bool as_json = f->signature[0] == '=' && compares_nested_as_json(p, args, count);

@@ -147,14 +147,24 @@ static bool has_several_forms(const struct expr *e)
     return has_positions(e) || has_kind(e->tree, TYPE_DATETIME);
 }
 
-void expr_check_nested_beside_text(struct expr_program *p, struct expr *const *args, uint32_t count)
+void expr_check_beside_nested(struct expr_program *p, struct expr *const *args, uint32_t count)
 {
-    const struct expr *text = NULL;
+    const struct expr *nested = NULL, *scalar = NULL, *text = NULL;
 
-    for (uint32_t i = 0; i < count; i++)
-        if (args[i]->family == CLASS_TEXT && !type_is_nested(args[i]->type) &&
-            (!args[i]->is_constant || type_is_document(args[i]->type)))
+    for (uint32_t i = 0; i < count; i++) {
+        if (args[i]->is_untyped)
+            continue;
+        if (type_is_nested(args[i]->type))
+            nested = args[i];
+        else if (args[i]->family != CLASS_TEXT)
+            scalar = args[i];
+        else if (!args[i]->is_constant || type_is_document(args[i]->type))
             text = args[i];
+    }
+    if (nested != NULL && scalar != NULL)
+        expr_fail(p, TG_INVALID,
+                  "could not compare %s with %s; compare one of its elements instead",
+                  type_schema_name(nested->type), type_schema_name(scalar->type));
     for (uint32_t i = 0; text != NULL && i < count && p->err == 0; i++)
         if (args[i]->tree != NULL && has_several_forms(args[i]))
             expr_fail(p, TG_INVALID,

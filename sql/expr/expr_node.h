@@ -261,10 +261,9 @@ void expr_match_nested(struct expr_program *p, struct expr **args, uint32_t coun
 /* Converts constants in the same way among the values that a function such as coalesce chooses from, if their
  * common type would otherwise be text. */
 void expr_match_choices(struct expr_program *p, struct expr **args, uint32_t count);
-/* Fails if = or IN has JSON, or text that is not constant, beside a nested value that it could spell in
- * another way. */
-void expr_check_nested_beside_text(struct expr_program *p, struct expr *const *args,
-                                   uint32_t count);
+/* Fails if = or IN has a number, time or address beside a nested value. It also fails for JSON, or text that is
+ * not constant, beside a nested value that it could spell in another way. */
+void expr_check_beside_nested(struct expr_program *p, struct expr *const *args, uint32_t count);
 /* Converts nested values to common element types, and returns those. NULL, and no change, if there are none. */
 const struct type_node *expr_unify_nested(struct expr_program *p, struct expr **args,
                                           uint32_t count);

@@ -97,6 +97,8 @@ def test_comparison(c, condition, expected):
         "ts = ['soon']",
         "ns = texts",
         "[NULL] = s",
+        "k IN (1, ns)",
+        "s = 1",
         "CAST(s AS STRING) = {k, 'y'}",
         "CAST(s AS JSON) = {2, 'y'}",
         "CAST(s AS STRING) IN ({2, 'y'}, {3, NULL})",
