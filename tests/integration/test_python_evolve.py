@@ -91,9 +91,9 @@ def test_export_follows_replaced_days(c, client):
     client.sql(f"CREATE EXPORT d.lake ON daily TO '{folder}'")
     client.wait_export("d.lake")
     version = client.load("d.daily", {"day": [second], "n": [2.5], "v": [7]}, **daily).version
-    with pytest.raises(TimeoutError, match="s behind table daily"):
+    with pytest.raises(TimeoutError, match=r"is [1-9]\d* s behind table daily"):
         client.wait_export("d.lake", timeout=0)
-    client.wait_export("d.lake")
+    client.wait_export("d")
     expected = client.read("d.daily")
     assert len(expected) == 2 and Table(read_folder(folder)).read(version) == canonical(expected)
 

@@ -245,13 +245,14 @@ static void describe_lag(const struct op_call *call, const struct finding *found
     const struct job *job = found->backlog.job;
     const struct table *table = found->backlog.table;
     const bool shows_table = table != NULL && op_may_see(call, call->db, table->name);
+    const uint64_t seconds = export_lag_seconds(state, job, clock_wall_us(call->context.clock));
     struct tg_errmsg cause;
 
     describe_cause(call, found, &cause);
     tg_fail(lag, TG_IO, "export %s is %" PRIu64 " s behind %s %s%s: %.260s", job->name,
-            export_lag_seconds(state, job, clock_wall_us(call->context.clock)),
-            shows_table ? "table" : "database", shows_table ? table->name : call->db,
-            job->lake.is_history ? " in its history" : "", cause.text);
+            MAX(seconds, 1), shows_table ? "table" : "database",
+            shows_table ? table->name : call->db, job->lake.is_history ? " in its history" : "",
+            cause.text);
 }
 
 /* The response of WAIT EXPORT. `lag` is NULL if the export has caught up. */

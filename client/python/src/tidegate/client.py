@@ -253,10 +253,10 @@ class Client:
     def wait_export(self, name: str, *, timeout: float | None = None) -> None:
         """Returns once the export DATABASE.NAME has all that was committed before this call.
 
-        Raises RequestError if the export is paused or failing, and TimeoutError with its lag
-        after `timeout` seconds.
+        DATABASE alone stands for DATABASE.lake. Raises RequestError if the export is paused or
+        failing, and TimeoutError with its lag after `timeout` seconds.
         """
-        _export.wait(self._http, TableName.parse(name), timeout)
+        _export.wait(self._http, TableName.parse(name if "." in name else f"{name}.lake"), timeout)
 
     def sql(self, statement: str, *, db: str | None = None, **options: Any) -> pa.Table:
         """Runs one statement, which commits by itself, and returns its rows.
