@@ -79,7 +79,8 @@ static bool is_constant_text(const struct expr *e)
 
 /* ---- Implicit conversions ---- */
 
-bool expr_may_have_clock(struct slice text)
+/* Whether the text of a date can also have a time of day. */
+static bool may_have_clock(struct slice text)
 {
     bool found = text.len > strlen("2000-01-01");
 
@@ -103,7 +104,7 @@ static struct expr *as_time(struct expr_program *p, struct expr *e)
         type.scale =
             (uint8_t)(point != NULL ? MIN(text.data + text.len - point - 1, DATETIME_SCALE_MAX)
                                     : 0);
-        if (!expr_may_have_clock(text))
+        if (!may_have_clock(text))
             type = EXPR_TYPE(DATE);
     }
     return expr_cast(p, e, type);

@@ -208,9 +208,6 @@ struct expr_program {
     struct tg_errmsg msg;
 };
 
-/* Whether the text of a date can also have a time of day, and so an offset. */
-bool expr_may_have_clock(struct slice text);
-
 /* Sets the program's error, unless it has one. Returns NULL. */
 struct expr *expr_fail(struct expr_program *p, int cause, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

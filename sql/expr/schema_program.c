@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/catalog/column_time.h"
 #include "sql/expr/expr_node.h"
 #include "sql/expr/sql_parse.h"
 
@@ -54,9 +55,12 @@ static struct expr *resolve_id(void *program, const char *id)
 /* Text that is cast to a time may have an offset, and is then converted to the reader's zone. */
 static bool may_parse_offset(const struct expr *e)
 {
+    int64_t utc;
+
     if (e->function->names != NULL || e->family != CLASS_TIME || e->args[0]->family != CLASS_TEXT)
         return false;
-    return !e->is_constant || expr_may_have_clock(expr_constant(e->args[0]).s);
+    return !e->is_constant ||
+           column_time_parse_instant(expr_constant(e->args[0]).s, DATETIME_SCALE_MAX, &utc);
 }
 
 static bool uses_time(const struct expr *e)

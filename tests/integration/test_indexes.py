@@ -60,6 +60,7 @@ def test_statements(cluster):
         "CREATE INDEX x ON t (hour(s))": "time zones",
         "CREATE INDEX x ON t (concat(s, uuid()))": "only available in loads",
         "CREATE INDEX x ON t (end > '24-1-2 3Z')": "time zones",
+        "CREATE INDEX x ON t (ifnull(end, '2024-01-02 03:00:00+01:00'))": "time zones",
         "CREATE INDEX x ON t (concat(s, repeat(1, 999999)))": "repeat of constant text",
         "CREATE INDEX x ON t (k + ('a' REGEXP 'b'))": "write its result",
         "CREATE INDEX x ON t (1)": "constant",
@@ -72,6 +73,8 @@ def test_statements(cluster):
         c,
         "CREATE INDEX IF NOT EXISTS i ON t (s)",
         "DROP INDEX IF EXISTS x ON t",
+        "CREATE INDEX x ON t (coalesce(end, '9999-12-31 23:59:59'))",
+        "DROP INDEX x ON t",
         "ALTER TABLE t DROP INDEX r",
         "ALTER TABLE t ADD INDEX e (lower(s), (k+1)*2) USING MINMAX",
         "ALTER TABLE t SET ('bloom_filter_columns' = 'end')",
@@ -83,7 +86,7 @@ def test_statements(cluster):
     }
     assert indexes(c) == expected
     timeline = call(c, "_timeline", action="indexing", state="COMPLETED")[0]["data"]["instants"]
-    assert sorted(i["label"] for i in timeline) == ["bloom_filter_columns", "e", "r"]
+    assert sorted(i["label"] for i in timeline) == ["bloom_filter_columns", "e", "r", "x", "x"]
     build(c, "DROP TABLE t", c.sql("SHOW CREATE TABLE d.t")["data"][0][1])
     assert indexes(c) == expected
 
