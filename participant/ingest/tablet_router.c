@@ -280,14 +280,15 @@ static int flush_and_free(struct tablet_router *r, uint32_t bucket)
 
 /* ---- Routing ---- */
 
-/* RANDOM fills the memtables of a partition in turn, and growing new buffers for each would copy every row
- * twice more. So a memtable with few rows moves into the buffers of the one before it. */
+/* Moves a memtable into the buffers of the one before it, if it is much smaller and so cheap to copy. Growing new
+ * buffers for each tablet would copy every row twice more. */
 static int take_emptied_buffers(struct tablet_router *r, struct memtable *memtable)
 {
     struct memtable small = *memtable;
 
     if (r->emptied == NULL || r->emptied->rows > 0 || r->emptied->memory / 4 <= small.memory)
         return 0;
+    TG_CHECK(r->emptied != memtable);
     r->memory -= r->emptied->memory;
     *memtable = *r->emptied;
     memtable_init(r->emptied, small.schema);
@@ -319,6 +320,7 @@ static int append(struct tablet_router *r, uint32_t bucket, const struct vector 
         r->memory += memtable->memory;
         if (err == 0 && memtable->rows == KNOB(MEMTABLE_ROWS_MAX)) {
             err = flush(r, bucket);
+            /* Only RANDOM in one partition is sure to fill the next memtable, and to leave this one. */
             if (r->plan->distribution_count == 0 && r->plan->partitions.count == 1)
                 r->emptied = memtable;
         }
