@@ -115,6 +115,8 @@ void load_examine_warn_of_flags(const struct file_load *job)
 {
     const struct survey_options *given = &job->survey;
     const char *no_csv = job->has_csv ? NULL : "no file is CSV";
+    /* Each file of a folder is examined alone, and the others may need the flag. */
+    const bool may_need_encoding = job->used_encoding || job->options->in_folder;
     const struct {
         const char *name;
         bool is_given;
@@ -127,7 +129,7 @@ void load_examine_warn_of_flags(const struct file_load *job)
                  {"subtotals", given->subtotals != SUBTOTALS_REFUSE, no_csv},
                  {"header-lines", given->header_lines > 0, no_csv},
                  {"encoding", given->encoding != NULL,
-                  job->used_encoding ? NULL : "the first bytes of each file show another encoding"},
+                  may_need_encoding ? NULL : "the first bytes of each file show another encoding"},
                  {"ignore-unknown", given->ignore_unknown && !job->has_path_field,
                   given->own_columns && job->options->lenient ? "--columns names the fields"
                   : job->columns.inferred ? "the new table gets a column for every field"

@@ -1118,6 +1118,14 @@ def test_table_that_is_swapped_in_with_an_equally_long_list_gets_no_file_twice(c
     assert inbox.rows() == [(2, 2)]
 
 
+def test_one_file_with_a_mark_does_not_make_the_encoding_needless(c):
+    inbox = Inbox(c)
+    inbox.put("a.csv", csv((1, 1)).encode("utf-8-sig"))
+    inbox.put("b.csv", csv((2, 2)))
+    assert "no effect" not in inbox.load("--encoding", "windows-1252")
+    assert inbox.rows() == [(1, 1), (2, 2)]
+
+
 def test_files_in_flight_are_read_in_the_encoding_of_the_table(c):
     inbox = Inbox(c, None)
     c.sql(f"CREATE TABLE d.{inbox.name} (id INT, v STRING) PROPERTIES ('encoding' = 'ISO-8859-15')")
