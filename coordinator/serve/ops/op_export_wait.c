@@ -368,10 +368,11 @@ int op_wait_export(struct op_call *call, struct tg_errmsg *msg)
 
     if (job == NULL || !job_allows(state, job, call->user, PRIV_ALL)) {
         err = op_authorize(call, NEED_ANY, call->db, call->table, msg);
-        return err != 0 ? err
-                        : tg_fail(msg, TG_NOT_FOUND,
-                                  "there is no export named %s; SHOW EXPORT lists their names",
-                                  call->table);
+        return err != 0
+                   ? err
+                   : tg_fail(msg, TG_NOT_FOUND,
+                             "database %s has no export named %s; SHOW EXPORT lists their names",
+                             call->db, call->table);
     }
     const struct export_request request = {
         .job = job->id,
