@@ -186,6 +186,20 @@ def test_shared_terms_are_searched_once(c):
     assert c.load_ok(create(c, "k INT, v STRING"), "1\tx", headers)["NumberChangedValues"] == 1
 
 
+def test_a_fallback_replaces_an_empty_field_unless_the_column_is_text(c):
+    table = create(c, "k INT, n INT, d DATE, cents INT, s STRING, kept INT")
+    columns = (
+        "k, a, b, n = ifnull(a, 0), d = COALESCE(b, '9999-12-31'), cents = nvl(a, 1) * 100, "
+        "s = ifnull(a, 'none'), kept = if(a IS NULL, 0, a)"
+    )
+    assert load(c, table, r"1,5,2026-01-31 2,, 3,\N,\N", columns=columns) == (0, 0)
+    assert c.scan(table) == [
+        ["1", "5", "2026-01-31", "500", "5", "5"],
+        ["2", "0", "9999-12-31", "100", '""', r"\N"],
+        ["3", "0", "9999-12-31", "100", "none", "0"],
+    ]
+
+
 @pytest.mark.lenient
 def test_every_load_counts_changes(c):
     table = create(c, "k INT, v INT, d DATE")
