@@ -39,10 +39,10 @@ enum time_shift column_time_shift(void *time, const struct time_zone *from,
     const int64_t instant = local - offset;
 
     if (!type_from_instant(type, instant * SECOND_US + us % SECOND_US, to, &value))
-        return SHIFT_INVALID;
+        return SHIFT_OUTSIDE;
     memcpy(time, &value.i64, sizeof value.i64);
     if (time_zone_offset(from, instant) != offset)
-        return SHIFT_INVALID;
+        return SHIFT_SKIPPED;
     return time_zone_repeats(to, instant) ? SHIFT_AMBIGUOUS : SHIFT_EXACT;
 }
 

@@ -88,8 +88,12 @@ void table_times_convert(const struct table_times *times, const char *column,
             column_time_shift(out->fixed + (size_t)row * out->width, &times->zone, &ctx->zone);
 
         ctx->has_second_pass |= shift == SHIFT_AMBIGUOUS;
-        /* A statement that stores the result would store another instant. */
-        if (shift != SHIFT_EXACT && ctx->is_strict_insert)
+        if (shift == SHIFT_OUTSIDE && sql_refuses_losses(ctx))
+            sql_fail(ctx, TG_DATA_QUALITY,
+                     "a value of TIMESTAMP column '%s' is outside the years 0 to 9999 in %s; use "
+                     "time zone %s",
+                     column, ctx->zone.name, times->zone.name);
+        else if (shift != SHIFT_EXACT && ctx->is_strict_insert) /* it would store another instant */
             sql_fail(ctx, TG_DATA_QUALITY,
                      "a value of TIMESTAMP column '%s' has no unique local time in %s; use time "
                      "zone %s",

@@ -414,6 +414,17 @@ static const struct type_node *unify_nested(struct expr_program *p, const struct
     return tree;
 }
 
+/* Whether `e` is constant text that converts to a time without rounding. */
+static bool spells_exact_time(const struct expr_program *p, const struct expr *e)
+{
+    const struct type_rules rules = {.zone = p->env.zone, .notes_rounding = true};
+    const struct slice text = is_constant_text(e) ? vector_bytes(e->column, 0) : slice_str("");
+    union type_value time;
+
+    return type_parse(PRECISE_TIME, (const char *)text.data, text.len, &rules, &time) ==
+           TYPE_PARSED;
+}
+
 /* Makes coalesce(t, '9999-12-31') a time, if each string that can be the result is a constant time. In MySQL it
  * is text, in which equal times differ in their digits. */
 static void convert_chosen_times(struct expr_program *p, const struct expr_function *f,
@@ -425,7 +436,7 @@ static void convert_chosen_times(struct expr_program *p, const struct expr_funct
         has_time |= parameter(f->signature, i, count) == 'c' && args[i]->family == CLASS_TIME;
     for (uint32_t i = 0; has_time && i < count; i++)
         if (parameter(f->signature, i, count) == 'c' && args[i]->family != CLASS_TIME &&
-            !args[i]->is_untyped && !spells(p, args[i], PRECISE_TIME))
+            !args[i]->is_untyped && !spells_exact_time(p, args[i]))
             return;
     for (uint32_t i = 0; has_time && i < count && p->err == 0; i++)
         if (parameter(f->signature, i, count) == 'c' && !args[i]->is_untyped)

@@ -185,6 +185,23 @@ def test_a_dump_has_its_timestamps_in_utc(cluster):
     assert c.scan("t") == [row]
 
 
+def test_a_timestamp_is_not_shown_in_a_zone_that_lacks_its_year(c, db):
+    run(
+        db,
+        """CREATE TABLE t (k INT PRIMARY KEY, a TIMESTAMP(6) NULL);
+        INSERT INTO t VALUES (1, '9999-12-31 23:59:59'), (2, NULL); SET time_zone = '+01:00'""",
+    )
+    refuse(
+        db, "column 'a' is outside the years", "SELECT a FROM t; SELECT unix_timestamp(a) FROM t"
+    )
+    assert run(db, "SELECT k FROM t ORDER BY k") == [1, 2]
+    run(db, "SET time_zone = '-01:00'")
+    assert run(db, "SELECT unix_timestamp(a) FROM t WHERE k = 1") == [253402300799]
+    refuse(db, "outside the years", "INSERT INTO t VALUES (3, '9999-12-31 23:59:59')")
+    run(db, "SET time_zone = DEFAULT")
+    refuse(db, "round", "UPDATE t SET a = coalesce(a, '2026-01-01 10:00:00.1234567')")
+
+
 @pytest.mark.long
 def test_a_timestamp_survives_daylight_saving_time(c, db):
     times = ["2024-10-27 00:30:00", "2024-10-27 01:30:00"]  # both 02:30 in Berlin
