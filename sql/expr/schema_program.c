@@ -55,12 +55,18 @@ static struct expr *resolve_id(void *program, const char *id)
 /* Text that is cast to a time may have an offset, and is then converted to the reader's zone. */
 static bool may_parse_offset(const struct expr *e)
 {
-    int64_t utc;
+    const struct column_type precise = {.kind = TYPE_DATETIME, .scale = DATETIME_SCALE_MAX};
+    union type_value time;
 
     if (e->function->names != NULL || e->family != CLASS_TIME || e->args[0]->family != CLASS_TEXT)
         return false;
-    return !e->is_constant ||
-           column_time_parse_instant(expr_constant(e->args[0]).s, DATETIME_SCALE_MAX, &utc);
+    if (!e->is_constant)
+        return true;
+    const struct slice text = expr_constant(e->args[0]).s;
+
+    /* At the ends of the calendar, a time with an offset exists only in some zones. */
+    return type_parse(precise, (const char *)text.data, text.len, NULL, &time) != TYPE_PARSED ||
+           column_time_parse_instant(text, precise.scale, &time.i64);
 }
 
 static bool uses_time(const struct expr *e)

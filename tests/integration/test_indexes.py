@@ -61,6 +61,7 @@ def test_statements(cluster):
         "CREATE INDEX x ON t (concat(s, uuid()))": "only available in loads",
         "CREATE INDEX x ON t (end > '24-1-2 3Z')": "time zones",
         "CREATE INDEX x ON t (ifnull(end, '2024-01-02 03:00:00+01:00'))": "time zones",
+        "CREATE INDEX x ON t (end < CAST('9999-12-31 23:30:00-01:00' AS DATETIME))": "time zones",
         "CREATE INDEX x ON t (concat(s, repeat(1, 999999)))": "repeat of constant text",
         "CREATE INDEX x ON t (k + ('a' REGEXP 'b'))": "write its result",
         "CREATE INDEX x ON t (1)": "constant",
