@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "common/base/ascii.h"
 #include "common/base/doris_status.h"
 #include "common/catalog/column_time.h"
 #include "formats/convert/row_markers.h"
@@ -17,7 +16,7 @@ struct scope {
     struct expr **values; /* of the assignments bound so far */
     uint32_t count;
     struct expr **unmarked;      /* the same with NULL for markers, once a condition reads them */
-    const struct sql_node *root; /* that is being bound */
+    const struct sql_node *root; /* that is being bound for a condition */
 };
 
 static bool has_names(const struct sql_node *node)
@@ -134,31 +133,6 @@ static struct expr *resolve_field(void *ctx, const char *name)
     return count_mention(ctx, find_field(ctx, name));
 }
 
-/* Whether this very mention of a name is an argument that coalesce or ifnull replaces if it is NULL. */
-static bool has_fallback(const struct sql_node *node, const char *name)
-{
-    for (uint32_t i = 0; i < node->count; i++) {
-        if (node->args[i]->text == name)
-            return i + 1 < node->count && node->kind == SQL_NODE_CALL &&
-                   ascii_list_has("coalesce ifnull nvl", ' ', slice_str(node->text));
-        if (has_fallback(node->args[i], name))
-            return true;
-    }
-    return false;
-}
-
-/* For a column that is not text, CSV writes NULL as an empty field. As text, that would pass ifnull(n, 0), and
- * only then become NULL. */
-static struct expr *resolve_typed_field(void *ctx, const char *name)
-{
-    struct scope *s = ctx;
-    struct expr *value = resolve_field(s, name);
-
-    return field_of(s->mapping, value) >= 0 && has_fallback(s->root, name)
-               ? expr_null_if_empty(s->mapping->program, value)
-               : value;
-}
-
 /* Whether this very mention of a name is beside the text of a marker, as in `a = '-999'`. */
 static bool meets_marker(const struct scope *s, const struct sql_node *node, const char *name)
 {
@@ -267,13 +241,8 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
     int index = schema_find(s->schema, name, strlen(name));
     const bool in_table_zone =
         index >= 0 && column_time_is_stamped(s->schema, &s->schema->columns[index]);
-    const bool is_typed = s->options->format == LOAD_CSV && index >= 0 &&
-                          !type_is_bytes(s->schema->columns[index].type);
-
-    s->root = assignment->value.root;
-    struct expr *value =
-        expr_bind_in_zone(m->program, s->root, is_typed ? resolve_typed_field : resolve_field, s,
-                          in_table_zone ? &s->options->now_zone : NULL);
+    struct expr *value = expr_bind_in_zone(m->program, assignment->value.root, resolve_field, s,
+                                           in_table_zone ? &s->options->now_zone : NULL);
 
     if (value != NULL)
         discount_words(s, assignment->value.root, find_field);

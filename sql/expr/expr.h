@@ -169,8 +169,6 @@ const struct schema_column *expr_declared(const struct expr *e);
 const struct schema_column *expr_source(const struct expr *e);
 /* Replaces text such as "true" with "1" or "0", and keeps any other value. `e` may be NULL. */
 struct expr *expr_boolean_digit(struct expr_program *p, struct expr *e);
-/* nullif(e, '') of text. */
-struct expr *expr_null_if_empty(struct expr_program *p, struct expr *e);
 /* A value that sorts as MySQL sorts these types, JSON and wide decimals. For others, `e` itself. */
 struct expr *expr_sort_key(struct expr_program *p, struct expr *e);
 /* The reverse, for a TIME column. */

@@ -414,7 +414,7 @@ static const struct type_node *unify_nested(struct expr_program *p, const struct
     return tree;
 }
 
-/* Whether `e` is constant text that converts to a time without rounding. */
+/* Whether `e` is constant text that converts to a time that keeps its digits and its instant. */
 static bool spells_exact_time(const struct expr_program *p, const struct expr *e)
 {
     const struct type_rules rules = {.zone = p->env.zone, .notes_rounding = true};

@@ -489,6 +489,37 @@ struct expr *expr_bits_as_number(struct expr_program *p, struct expr *e)
     return expr_literal(p, type, &(struct expr_value){.i = number});
 }
 
+static uint8_t null_if_empty(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->s = v[0].s;
+    return v[0].s.len > 0 ? EXPR_VALUE : EXPR_NULL;
+}
+
+/* Returns a choice of text in which coalesce and ifnull pass over empty text too, or else `e` itself. Where a cast
+ * makes such text NULL, ifnull(n, 0) would otherwise choose it, and so give NULL after all. */
+static struct expr *skip_empty(struct expr_program *p, struct expr *e)
+{
+    static const struct expr_function NULL_IF_EMPTY = {"nullif", .row = null_if_empty,
+                                                       .null_is_result = true};
+
+    if (e->type.kind != TYPE_STRING || e->function == NULL || e->function->wide != WIDE_CHOICE)
+        return e;
+    if (e->skipping_empty != NULL)
+        return e->skipping_empty;
+    struct expr **args = tg_must_calloc(e->count, sizeof(struct expr *));
+
+    for (uint32_t i = 0; i < e->count && p->err == 0; i++) {
+        args[i] = skip_empty(p, e->args[i]);
+        if (p->err == 0 && e->function->use == USE_FIRST_VALUE && i + 1 < e->count &&
+            type_is_bytes(args[i]->type))
+            args[i] = expr_call(p, &NULL_IF_EMPTY, args[i]->type, &args[i], 1);
+    }
+    e->skipping_empty = expr_call(p, e->function, e->type, args, e->count);
+    free(args);
+    return e->skipping_empty;
+}
+
 /* Some values take their type from what they are converted to. */
 static struct expr *adapt(struct expr_program *p, struct expr *value, struct column_type type)
 {
@@ -496,6 +527,8 @@ static struct expr *adapt(struct expr_program *p, struct expr *value, struct col
         (declared_type_is_time(expr_declared(value)) && expr_class_of(type) == CLASS_TIME))
         return expr_refuse_declared(p, value->declared);
     if (p->err != 0)
+        return NULL;
+    if (p->allows_empty && !type_is_bytes(type) && (value = skip_empty(p, value)) == NULL)
         return NULL;
     if (type.kind == TYPE_VARBINARY && value->function != NULL && value->function->decodes)
         return expr_call(p, value->function, TYPE_BLOB, value->args, value->count);

@@ -163,20 +163,6 @@ struct expr *expr_boolean_digit(struct expr_program *p, struct expr *e)
                : e;
 }
 
-static uint8_t null_if_empty(struct expr *e, const struct expr_value *v, struct expr_value *out)
-{
-    (void)e;
-    out->s = v[0].s;
-    return v[0].s.len > 0 ? EXPR_VALUE : EXPR_NULL;
-}
-
-struct expr *expr_null_if_empty(struct expr_program *p, struct expr *e)
-{
-    static const struct expr_function NOT_EMPTY = {"NOT EMPTY", .row = null_if_empty};
-
-    return expr_call(p, &NOT_EMPTY, e->type, &e, 1);
-}
-
 static const struct expr_function PARSE_TIME = {"TIME", .row = parse_time};
 static const struct expr_function PRINT_TIME = {"TIME", .row = print_time};
 static const struct expr_function MEMBER_NUMBER = {

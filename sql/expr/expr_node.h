@@ -168,6 +168,7 @@ struct expr {
     struct expr_loss loss; /* see expr_loss.c */
     void *data;
     const struct sql_node *random_call; /* that it was bound from; only compared */
+    struct expr *skipping_empty; /* the same choice for a cast that allows empty text, once made */
     struct expr *older;
     uint64_t serial; /* higher for a newer node */
     /* The calls whose newest argument this node is, linked through `next_call`, newest first. */

@@ -186,18 +186,26 @@ def test_shared_terms_are_searched_once(c):
     assert c.load_ok(create(c, "k INT, v STRING"), "1\tx", headers)["NumberChangedValues"] == 1
 
 
-def test_a_fallback_replaces_an_empty_field_unless_the_column_is_text(c):
-    table = create(c, "k INT, n INT, d DATE, cents INT, s STRING, kept INT")
-    columns = (
-        "k, a, b, n = ifnull(a, 0), d = COALESCE(b, '9999-12-31'), cents = nvl(a, 1) * 100, "
-        "s = ifnull(a, 'none'), kept = if(a IS NULL, 0, a)"
-    )
-    assert load(c, table, r"1,5,2026-01-31 2,, 3,\N,\N", columns=columns) == (0, 0)
-    assert c.scan(table) == [
-        ["1", "5", "2026-01-31", "500", "5", "5"],
-        ["2", "0", "9999-12-31", "100", '""', r"\N"],
-        ["3", "0", "9999-12-31", "100", "none", "0"],
-    ]
+@pytest.mark.parametrize("headers", [{}, {"strict_mode": "true", "strict_allows_empty": "true"}])
+@pytest.mark.parametrize(
+    "kind, assignments, stored",
+    [
+        ("INT", "v = ifnull(a, 0)", ["5", "0", "0"]),
+        ("DATE", "v = COALESCE(b, '9999-12-31')", ["2026-01-31", "9999-12-31", "9999-12-31"]),
+        ("INT", "v = nvl(trim(a), 1) * 100", ["500", "100", "100"]),
+        ("INT", "t = ifnull(a, k), v = if(k > 0, ifnull(t, 7), 8)", ["5", "2", "3"]),
+        ("INT", "v = if(a IS NULL, 0, a)", ["5", r"\N", "0"]),
+        ("INT", "v = length(ifnull(a, 'none'))", ["1", "0", "4"]),
+        ("STRING", "v = ifnull(a, 'none')", ["5", '""', "none"]),
+    ],
+)
+def test_a_fallback_replaces_an_empty_field_that_is_converted(
+    c, headers, kind, assignments, stored
+):
+    table = create(c, f"k INT, v {kind}")
+    columns = f"k, a, b, {assignments}, used = concat(a, b)"
+    assert load(c, table, r"1,5,2026-01-31 2,, 3,\N,\N", columns=columns, **headers) == (0, 0)
+    assert [v for _, v in c.scan(table)] == stored
 
 
 @pytest.mark.lenient
