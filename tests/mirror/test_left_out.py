@@ -303,7 +303,8 @@ def test_source_is_promoted(m, is_slot_lost):
     m.postgres.kill()
     (m.postgres.folder / "data/standby.signal").touch()
     m.postgres.start()
-    m.source("SELECT pg_promote()")
+    # A standby can accept connections before it has replayed the creation of this test's database.
+    assert m.postgres.sql("SELECT pg_promote()") == [(True,)]
     if is_slot_lost:
         m.source(f"SELECT pg_drop_replication_slot('{m.slot}')")
     assert ("copied table users" in catch_up(m)) == is_slot_lost
