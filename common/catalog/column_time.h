@@ -20,9 +20,10 @@ enum time_shift {
     SHIFT_OUTSIDE    /* the result is outside the calendar, so the time is unchanged */
 };
 /* For a value that cannot be stored. Takes the names of the column and of the two zones. */
-#define SHIFT_FAILED_FORMAT                                                                     \
-    "TIMESTAMP column '%s' cannot hold a time that zone %.48s skips, or that the table's zone " \
-    "%.48s repeats or has outside the years 0 to 9999; a table in UTC holds every instant in them"
+#define SHIFT_FAILED_FORMAT                                                                  \
+    "TIMESTAMP column '%s' cannot hold a time that zone %.48s skips, that the table's zone " \
+    "%.48s repeats, or that is outside the years 0 to 9999 there; correct the time, or use " \
+    "a table in UTC"
 /* Converts a packed DATETIME in place; `time` need not be aligned. A NULL zone is UTC. */
 enum time_shift column_time_shift(void *time, const struct time_zone *from,
                                   const struct time_zone *to);
