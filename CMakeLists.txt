@@ -175,6 +175,8 @@ set_source_files_properties(common/types/vector.c sql/expr/functions_logic.c sql
                             participant/storage/block/block_decode_bytes.c
                             participant/storage/block/block_decode_fixed.c
                             formats/arrow/arrow_column.c formats/iceberg/iceberg_stats.c
+                            formats/parquet/page_encoder.c participant/storage/block/block_scale.c
+                            participant/storage/block/block_choose.c
                             PROPERTIES COMPILE_OPTIONS -ftree-vectorize)
 
 include(Parquet)

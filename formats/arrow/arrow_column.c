@@ -15,6 +15,7 @@
 
 #include "common/base/calendar.h"
 #include "common/base/utf8.h"
+#include "common/base/wide_loops.h"
 #include "common/types/real_digits.h"
 #include "common/types/time_zone.h"
 #include "common/types/type_fast.h"
@@ -144,14 +145,13 @@ static bool copy_floats(const struct tile *t)
     return true;
 }
 
-static bool copy_doubles(const struct tile *t)
+WIDE_LOOPS static bool copy_doubles(const struct tile *t)
 {
     double *to = (double *)t->to;
 
     copy_bits(t);
-    for (uint32_t i = 0, rows = t->rows; i < rows; i++)
-        if (isnan(to[i]))
-            to[i] = (double)NAN;
+    for (size_t i = 0, rows = t->rows; i < rows; i++)
+        to[i] = isnan(to[i]) ? (double)NAN : to[i];
     return true;
 }
 
@@ -360,7 +360,7 @@ static inline uint32_t packed_date_of(uint32_t day)
 }
 
 /* From date32 to DATE, which is the usual case. */
-static bool convert_days(const struct tile *t)
+WIDE_LOOPS static bool convert_days(const struct tile *t)
 {
     const uint32_t first_day = (uint32_t)first_day_of(t->from_type);
     const uint8_t *from = t->from;

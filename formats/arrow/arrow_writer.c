@@ -12,6 +12,7 @@
 #include "common/base/endian.h"
 #include "common/base/memory_account.h"
 #include "common/base/utf8.h"
+#include "common/base/wide_loops.h"
 #include "common/types/packed.h"
 #include "common/types/time_zone.h"
 #include "common/types/type_reshape.h"
@@ -315,8 +316,8 @@ static inline int32_t days_of(uint32_t date)
     return date == 0 ? 0 : (int32_t)(days - CALENDAR_ERA_DAYS - CALENDAR_EPOCH_DAY);
 }
 
-static int view_fixed(struct node *node, const struct vector *from, uint32_t begin, uint32_t rows,
-                      struct ArrowArrayView *view)
+WIDE_LOOPS static int view_fixed(struct node *node, const struct vector *from, uint32_t begin,
+                                 uint32_t rows, struct ArrowArrayView *view)
 {
     const void *values = rows > 0 ? vector_fixed(from, begin) : "";
     size_t bits = (size_t)view->layout.element_size_bits[1];

@@ -8,6 +8,7 @@
 #include "common/base/bytes_head.h"
 #include "common/base/calendar.h"
 #include "common/base/utf8.h"
+#include "common/base/wide_loops.h"
 #include "common/types/time_zone.h"
 
 enum order { ORDER_NONE, ORDER_INTEGER, ORDER_REAL, ORDER_BYTES };
@@ -132,8 +133,8 @@ int64_t iceberg_exported_number(const struct vector *column, const struct time_z
     } while (0)
 
 /* Adds the stored values of one or more rows, none of which is NULL. */
-static void add_integers(struct iceberg_stats *s, const struct vector *column, size_t begin,
-                         size_t end)
+WIDE_LOOPS static void add_integers(struct iceberg_stats *s, const struct vector *column,
+                                    size_t begin, size_t end)
 {
     if (column->width == 1)
         ADD_INTEGERS(s, column, int8_t, begin, end);
@@ -147,23 +148,51 @@ static void add_integers(struct iceberg_stats *s, const struct vector *column, s
         ADD_INTEGERS(s, column, __int128, begin, end);
 }
 
-/* Likewise. The bounds stay in registers. */
-static void add_reals(struct iceberg_stats *s, const struct vector *column, uint32_t begin,
-                      uint32_t end)
+/* Turns the bits of a double into an integer of the same order, or back. A NaN is beyond an infinity. */
+static inline int64_t flip_negative(int64_t bits)
 {
-    double lower = stored_real(column, begin), upper = lower;
-    bool has_nan = false;
+    return bits < 0 ? bits ^ INT64_MAX : bits;
+}
 
-    for (uint32_t row = begin; row < end; row++) {
-        const double value = stored_real(column, row);
+static inline int64_t rank_of(double value)
+{
+    int64_t bits;
 
-        has_nan |= isnan(value) != 0;
-        lower = value < lower ? value : lower;
-        upper = value > upper ? value : upper;
-    }
-    s->is_unordered |= has_nan;
-    add_real(s, lower);
-    add_real(s, upper);
+    memcpy(&bits, &value, sizeof bits);
+    return flip_negative(bits);
+}
+
+static double real_of(int64_t rank)
+{
+    const int64_t bits = flip_negative(rank);
+    double value;
+
+    memcpy(&value, &bits, sizeof value);
+    return value;
+}
+
+/* Because of NaN, the compiler would not vectorize a comparison of the reals themselves. */
+#define ADD_REALS(s, column, real, begin, end)              \
+    do {                                                    \
+        const real *values = (const real *)(column)->fixed; \
+        int64_t lower = INT64_MAX, upper = INT64_MIN;       \
+        for (size_t row = (begin); row < (end); row++) {    \
+            const int64_t rank = rank_of(values[row]);      \
+            lower = MIN(lower, rank);                       \
+            upper = MAX(upper, rank);                       \
+        }                                                   \
+        add_real(s, real_of(lower));                        \
+        add_real(s, real_of(upper));                        \
+    } while (0)
+
+/* Like add_integers. */
+WIDE_LOOPS static void add_reals(struct iceberg_stats *s, const struct vector *column, size_t begin,
+                                 size_t end)
+{
+    if (column->width == 4)
+        ADD_REALS(s, column, float, begin, end);
+    else
+        ADD_REALS(s, column, double, begin, end);
 }
 
 static bool is_ascii(const struct vector *column, uint32_t begin, uint32_t end)

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/wide_loops.h"
 #include "participant/storage/block/block_bitpack.h"
 
 enum {
@@ -27,7 +28,7 @@ static uint64_t narrow_group8(const any_i64 *restrict values, int64_t origin, in
 }
 
 /* Returns false if a difference from `origin` exceeds 32 bits. */
-static bool narrow8(const any_i64 *values, uint32_t count, int64_t origin, int32_t *out)
+WIDE_LOOPS static bool narrow8(const any_i64 *values, uint32_t count, int64_t origin, int32_t *out)
 {
     /* Differences wrap modulo 2^64, so near one limit the opposite limit would look close. */
     if (origin < INT64_MIN - (int64_t)INT32_MIN || origin > INT64_MAX - INT32_MAX)
@@ -97,7 +98,7 @@ static inline void add_stats(struct stats *stats, const int32_t *values)
 }
 
 /* Computes the ranges and the run count. Two accumulators shorten the dependency chain. */
-static void measure_narrow(struct block_numbers *numbers, int32_t *values)
+WIDE_LOOPS static void measure_narrow(struct block_numbers *numbers, int32_t *values)
 {
     enum { STRIDE = BLOCK_NUMBERS_STRIDE, LANES = STRIDE / 2 };
     uint32_t count = numbers->count;
@@ -137,12 +138,12 @@ static void measure_narrow(struct block_numbers *numbers, int32_t *values)
     numbers->runs = changes + 1;
 }
 
-static void measure_wide(struct block_numbers *numbers, const any_i64 *values)
+WIDE_LOOPS static void measure_wide(struct block_numbers *numbers, const any_i64 *values)
 {
     int64_t min = values[0];
     int64_t max = values[0];
     uint32_t runs = 1;
-    for (uint32_t i = 1; i < numbers->count; i++) {
+    for (size_t i = 1; i < numbers->count; i++) {
         min = values[i] < min ? values[i] : min;
         max = values[i] > max ? values[i] : max;
         runs += values[i] != values[i - 1];

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/wide_loops.h"
 #include "participant/storage/block/block_bitpack.h"
 #include "participant/storage/block/block_decode.h"
 #include "participant/storage/block/block_scale.h"
@@ -92,8 +93,8 @@ struct slice block_decode_to_scratch(struct block_decoder *decoder,
         for (size_t i = 0; i < rows; i++)                                                          \
             to[i] = (type)(int64_t)(base + rest[i]);                                               \
     }                                                                                              \
-    static void add_packed##bytes(const uint8_t *in, uint32_t rows, unsigned bits, uint64_t base,  \
-                                  type *to)                                                        \
+    WIDE_LOOPS static void add_packed##bytes(const uint8_t *in, uint32_t rows, unsigned bits,      \
+                                             uint64_t base, type *to)                              \
     {                                                                                              \
         uint32_t rest[BITPACK_GROUP];                                                              \
         for (; rows >= BITPACK_GROUP; rows -= BITPACK_GROUP, to += BITPACK_GROUP) {                \

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/wide_loops.h"
 #include "participant/storage/block/block_format.h"
 
 #if FLT_EVAL_METHOD != 0 || defined(__FAST_MATH__) || defined(__RECIPROCAL_MATH__)
@@ -52,27 +53,44 @@ static void restore_rounding(int mode)
         fesetround(mode);
 }
 
-static inline double unscale(int64_t integer, double power)
+/* (double)integer, in steps that AVX2 has. Only the sum is rounded, so the result is the same. */
+static inline double to_double(int64_t integer)
 {
-    return (double)integer / power;
+    return (double)(int32_t)(integer >> 32) * 0x1p32 + (double)(uint32_t)integer;
 }
 
-/* Sets *integer to the scaled value of a row. Returns false for an exception. */
-static inline bool scale(const void *values, unsigned width, uint32_t row, double power,
+static inline uint64_t bits_of_double(double value)
+{
+    uint64_t bits;
+
+    memcpy(&bits, &value, sizeof bits);
+    return bits;
+}
+
+static inline uint32_t bits_of_float(float value)
+{
+    uint32_t bits;
+
+    memcpy(&bits, &value, sizeof bits);
+    return bits;
+}
+
+/* Sets *integer to the scaled value of a row. Returns false for an exception. It has no branches, so that a
+ * loop over it vectorizes. */
+static inline bool scale(const void *values, unsigned width, size_t row, double power,
                          int64_t *integer)
 {
-    const double limit = width == sizeof(float) ? INT32_MAX : 0x1p51;
-    const double scaled = power * (width == sizeof(float) ? (double)((const any_f32 *)values)[row]
-                                                          : ((const any_f64 *)values)[row]);
+    /* Adding this rounds a number below 2^51, and leaves the integer in the low bits of the sum. */
+    const double rounder = 0x1.8p52;
+    const bool is_float = width == sizeof(float);
+    const double value = is_float ? ((const any_f32 *)values)[row] : ((const any_f64 *)values)[row];
+    const double scaled = power * value, sum = scaled + rounder, back = (sum - rounder) / power;
+    const bool fits = isless(fabs(scaled), is_float ? INT32_MAX : 0x1p51); /* not a NaN */
+    const bool comes_back = is_float ? bits_of_float((float)back) == bits_of_float((float)value)
+                                     : bits_of_double(back) == bits_of_double(value);
 
-    if (!(fabs(scaled) < limit)) /* also NaN */
-        return false;
-    *integer = (int64_t)(scaled + copysign(0.5, scaled));
-    const double back = unscale(*integer, power);
-    const float narrow = (float)back;
-    return width == sizeof(float)
-               ? memcmp(&narrow, (const any_f32 *)values + row, sizeof narrow) == 0
-               : memcmp(&back, (const any_f64 *)values + row, sizeof back) == 0;
+    *integer = (int64_t)(bits_of_double(sum) - bits_of_double(rounder));
+    return ((unsigned)fits & (unsigned)comes_back) != 0;
 }
 
 static uint32_t range_bits(int64_t min, int64_t max)
@@ -119,31 +137,52 @@ int block_scale_choose(const void *values, unsigned width, uint32_t count)
     return best_saves ? best : -1;
 }
 
-/* Inlined for each width. */
-static inline uint32_t scale_all(const void *values, unsigned width, uint32_t count, double power,
-                                 uint8_t *integers, uint32_t *exceptions)
+static inline int64_t integer_at(const void *integers, unsigned width, size_t row)
 {
-    uint32_t exception_count = 0;
-    int64_t last = 0, integer;
-
-    for (uint32_t row = 0; row < count; row++) {
-        if (scale(values, width, row, power, &integer)) {
-            last = integer;
-            break;
-        }
-    }
-    for (uint32_t row = 0; row < count; row++) {
-        if (scale(values, width, row, power, &integer))
-            last = integer;
-        else
-            exceptions[exception_count++] = row;
-        memcpy(integers + (size_t)row * width, &last, width);
-    }
-    return exception_count;
+    return width == sizeof(float) ? ((const any_i32 *)integers)[row]
+                                  : ((const any_i64 *)integers)[row];
 }
 
-uint32_t block_scale_encode(const void *values, unsigned width, uint32_t count, unsigned exponent,
-                            void *integers, uint32_t *exceptions)
+static inline void store_integer(void *integers, unsigned width, size_t row, int64_t integer)
+{
+    if (width == sizeof(float))
+        ((any_i32 *)integers)[row] = (int32_t)integer;
+    else
+        ((any_i64 *)integers)[row] = integer;
+}
+
+/* Inlined for each width. */
+static inline uint32_t scale_all(const void *restrict values, unsigned width, uint32_t count,
+                                 double power, void *restrict integers, uint32_t *exceptions)
+{
+    const int64_t mark = width == sizeof(float) ? INT32_MIN : INT64_MIN; /* of an exception */
+    uint64_t marked = 0;
+
+    for (size_t row = 0; row < count; row++) {
+        int64_t integer;
+        const bool is_scaled = scale(values, width, row, power, &integer);
+
+        marked += !is_scaled;
+        store_integer(integers, width, row, is_scaled ? integer : mark);
+    }
+    uint32_t found = 0, first = 0;
+
+    while (first < count && integer_at(integers, width, first) == mark)
+        first++;
+    for (uint32_t row = 0; found < marked; row++) {
+        if (integer_at(integers, width, row) != mark)
+            continue;
+        const uint32_t neighbour = row < first ? first : row - 1;
+
+        exceptions[found++] = row;
+        store_integer(integers, width, row,
+                      first < count ? integer_at(integers, width, neighbour) : 0);
+    }
+    return found;
+}
+
+WIDE_LOOPS uint32_t block_scale_encode(const void *values, unsigned width, uint32_t count,
+                                       unsigned exponent, void *integers, uint32_t *exceptions)
 {
     const int mode = round_to_nearest();
     const double power = powers[exponent];
@@ -156,17 +195,17 @@ uint32_t block_scale_encode(const void *values, unsigned width, uint32_t count, 
     return exception_count;
 }
 
-void block_scale_decode(void *values, unsigned width, uint32_t count, unsigned exponent)
+WIDE_LOOPS void block_scale_decode(void *values, unsigned width, uint32_t count, unsigned exponent)
 {
     const int mode = round_to_nearest();
     const double power = powers[exponent];
 
     if (width == sizeof(float)) {
         for (size_t i = 0; i < count; i++)
-            ((any_f32 *)values)[i] = (float)unscale(((const any_i32 *)values)[i], power);
+            ((any_f32 *)values)[i] = (float)((double)((const any_i32 *)values)[i] / power);
     } else {
         for (size_t i = 0; i < count; i++)
-            ((any_f64 *)values)[i] = unscale(((const any_i64 *)values)[i], power);
+            ((any_f64 *)values)[i] = to_double(((const any_i64 *)values)[i]) / power;
     }
     restore_rounding(mode);
 }
