@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A hash table with linear probing. It is at most a quarter full, because each collision costs a mispredicted
- * branch. Users choose the values, and can make them all collide; such a dictionary soon counts as full. */
+ * branch. Users choose the values, and can make them all collide; such a dictionary soon counts as full.
+ *
+ * Dates, counts and small ids lie close together. While the table can have a slot for each number in their range,
+ * they need neither a hash nor a comparison, and use few cache lines. */
 #include "formats/parquet/page_dictionary.h"
+
+#include <sys/param.h>
 
 #include "common/base/bytes_head.h"
 #include "common/base/check.h"
@@ -11,6 +16,8 @@ enum {
     PAGE_BYTES_MAX = 1 << 20, /* as in other writers */
     SLOT_BITS_MIN = 8,
     SLOTS_PER_ENTRY = 4,
+    DIRECT_SLOTS_MAX = 1 << 15,
+    DIRECT_SLOTS_PER_LOOKUP_MAX = 32, /* so that a few rows do not get a large table */
     COLLISIONS_PER_LOOKUP_MAX = 16
 };
 
@@ -42,6 +49,11 @@ static inline const struct string_entry *strings_of(const struct page_dictionary
     return (const void *)d->entries.data;
 }
 
+static uint64_t span_of(struct page_range range)
+{
+    return (uint64_t)range.greatest - (uint64_t)range.least;
+}
+
 static inline uint32_t *slot_at(const struct page_dictionary *d, uint64_t position)
 {
     return (uint32_t *)(void *)d->slots.data + (position & ((UINT64_C(1) << d->slot_bits) - 1));
@@ -60,25 +72,35 @@ static inline uint64_t hash_number(int64_t number)
     return ((uint64_t)number ^ (uint64_t)number >> 32) * UINT64_C(0x9E3779B97F4A7C15);
 }
 
-static uint64_t hash_entry(const struct page_dictionary *d, uint32_t code, bool has_strings)
+static inline uint64_t position_of_number(const struct page_dictionary *d, int64_t number)
 {
-    if (!has_strings)
-        return hash_number(numbers_of(d)[code]);
-    return bytes_head_hash(strings_of(d)[code].head, d->page.data + strings_of(d)[code].offset);
+    return d->is_hashed ? position_of(d, hash_number(number)) : (uint64_t)number;
 }
 
-/* Makes sure that there are slots for one more entry. */
+static uint64_t position_of_entry(const struct page_dictionary *d, uint32_t code, bool has_strings)
+{
+    if (!has_strings)
+        return position_of_number(d, numbers_of(d)[code]);
+    const struct string_entry *entry = &strings_of(d)[code];
+
+    return position_of(d, bytes_head_hash(entry->head, d->page.data + entry->offset));
+}
+
+/* Makes sure that there are slots for one more entry, or for the whole range. */
 static int make_room(struct page_dictionary *d, bool has_strings)
 {
-    if ((size_t)SLOTS_PER_ENTRY * d->count < d->slots.len / sizeof(uint32_t))
+    const uint64_t used = d->is_hashed ? (uint64_t)SLOTS_PER_ENTRY * d->count : span_of(d->range);
+
+    if (used < d->slots.len / sizeof(uint32_t))
         return 0;
-    d->slot_bits = d->slot_bits == 0 ? SLOT_BITS_MIN : d->slot_bits + 1;
+    for (d->slot_bits = SLOT_BITS_MIN; used >> d->slot_bits != 0;)
+        d->slot_bits++;
     buf_close(&d->slots);
     if (buf_extend(&d->slots, sizeof(uint32_t) << d->slot_bits) == NULL)
         return TG_NOMEM;
     memset(d->slots.data, 0, d->slots.len);
     for (uint32_t code = 0; code < d->count; code++) {
-        uint64_t position = position_of(d, hash_entry(d, code, has_strings));
+        uint64_t position = position_of_entry(d, code, has_strings);
 
         while (*slot_at(d, position) != 0)
             position++;
@@ -98,7 +120,7 @@ static int claim(struct page_dictionary *d, uint32_t *slot, bool has_strings)
 
 static int code_number(struct page_dictionary *d, int64_t number, unsigned width, uint32_t *code)
 {
-    uint64_t position = position_of(d, hash_number(number));
+    uint64_t position = position_of_number(d, number);
     uint32_t *slot = slot_at(d, position);
     uint8_t bytes[sizeof number];
 
@@ -131,18 +153,51 @@ static uint32_t guess_codes(const struct page_dictionary d, const int64_t *numbe
     return misses;
 }
 
+/* Likewise for a table that is not hashed, in which only new numbers are missed. */
+static uint32_t read_codes(const struct page_dictionary d, const int64_t *numbers, uint32_t count,
+                           uint32_t *restrict codes, uint32_t *restrict missed)
+{
+    uint32_t misses = 0, all_bits = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        codes[i] = *slot_at(&d, (uint64_t)numbers[i]) - 1;
+        all_bits |= codes[i];
+    }
+    for (uint32_t i = 0; all_bits == UINT32_MAX && i < count; i++)
+        if (codes[i] == UINT32_MAX)
+            missed[misses++] = i;
+    return misses;
+}
+
+/* Makes room for numbers within `range`, and changes to hashing for good if that is too wide. */
+static int widen_range(struct page_dictionary *d, struct page_range range)
+{
+    d->range.least = d->count > 0 ? MIN(d->range.least, range.least) : range.least;
+    d->range.greatest = d->count > 0 ? MAX(d->range.greatest, range.greatest) : range.greatest;
+    if (!d->is_hashed &&
+        span_of(d->range) >= MIN(DIRECT_SLOTS_PER_LOOKUP_MAX * d->lookups, DIRECT_SLOTS_MAX)) {
+        d->is_hashed = true;
+        buf_close(&d->slots);
+    }
+    return make_room(d, false);
+}
+
 int page_dictionary_code_numbers(struct page_dictionary *d, const int64_t *numbers, uint32_t count,
-                                 unsigned width, uint32_t *codes)
+                                 struct page_range range, unsigned width, uint32_t *codes)
 {
     uint32_t missed[PAGE_DICTIONARY_BATCH_MAX];
-    int err = make_room(d, false);
 
     TG_CHECK(count <= PAGE_DICTIONARY_BATCH_MAX);
-    /* The guess for an empty slot is the code 0, which must therefore exist. */
-    if (err != 0 || count == 0 || (err = code_number(d, numbers[0], width, &codes[0])) != 0)
-        return err;
+    if (count == 0)
+        return 0;
     d->lookups += count;
-    const uint32_t misses = guess_codes(*d, numbers, count, codes, missed);
+    int err = widen_range(d, range);
+
+    /* The guess for an empty slot is the code 0, which must therefore exist. */
+    if (err != 0 || (err = code_number(d, numbers[0], width, &codes[0])) != 0)
+        return err;
+    const uint32_t misses = d->is_hashed ? guess_codes(*d, numbers, count, codes, missed)
+                                         : read_codes(*d, numbers, count, codes, missed);
 
     for (uint32_t i = 0; i < misses && err == 0; i++)
         err = code_number(d, numbers[missed[i]], width, &codes[missed[i]]);
@@ -169,9 +224,10 @@ static inline bool is_string(const struct page_dictionary *d, uint32_t code, con
 int page_dictionary_code_strings(struct page_dictionary *d, const struct slice *strings,
                                  uint32_t count, uint32_t *restrict codes)
 {
+    d->is_hashed = true;
+    d->lookups += count;
     int err = make_room(d, true);
 
-    d->lookups += count;
     for (uint32_t i = 0; i < count && err == 0; i++) {
         const uint8_t *bytes = strings[i].data;
         const struct bytes_head head = bytes_head_of(bytes, (uint32_t)strings[i].len);

@@ -8,6 +8,7 @@
 #include "common/base/bytes_head.h"
 #include "common/base/check.h"
 #include "common/base/err.h"
+#include "common/base/wide_loops.h"
 #include "formats/parquet/page_runs.h"
 
 enum {
@@ -71,8 +72,8 @@ static int add_levels(struct page_encoder *e, const struct page_rows *rows, uint
 /* ---- Numbers ---- */
 
 /* Returns how many of the next `count` rows have a value. */
-static uint32_t gather_numbers(const struct page_rows *rows, uint32_t count, unsigned width,
-                               int64_t *restrict numbers)
+WIDE_LOOPS static uint32_t gather_numbers(const struct page_rows *rows, uint32_t count,
+                                          unsigned width, int64_t *restrict numbers)
 {
     const size_t stride = rows->stride;
     const uint8_t *from = rows->data.data + rows->next * stride;
@@ -83,6 +84,9 @@ static uint32_t gather_numbers(const struct page_rows *rows, uint32_t count, uns
     else if (width == sizeof(int64_t))
         for (uint32_t i = 0; i < count; i++)
             numbers[i] = (int64_t)load_u64le(from + i * stride);
+    else if (stride == sizeof(int32_t)) /* a constant stride vectorizes */
+        for (size_t i = 0; i < count; i++)
+            numbers[i] = (int32_t)load_u32le(from + i * sizeof(int32_t));
     else
         for (uint32_t i = 0; i < count; i++)
             numbers[i] = (int32_t)load_u32le(from + i * stride);
@@ -95,7 +99,8 @@ static uint32_t gather_numbers(const struct page_rows *rows, uint32_t count, uns
     return found;
 }
 
-static void bound_numbers(struct page_summary *page, const int64_t *numbers, uint32_t count)
+WIDE_LOOPS static void bound_numbers(struct page_summary *page, const int64_t *numbers,
+                                     uint32_t count)
 {
     int64_t least = has_values(page) ? page->least : INT64_MAX;
     int64_t greatest = has_values(page) ? page->greatest : INT64_MIN;
@@ -124,7 +129,9 @@ static int add_numbers(struct page_encoder *e, const struct page_rows *rows, uin
     if (to == NULL)
         return TG_NOMEM;
     if (e->uses_dictionary)
-        return page_dictionary_code_numbers(&e->dictionary, numbers, n, e->width, to);
+        return page_dictionary_code_numbers(&e->dictionary, numbers, n,
+                                            (struct page_range){e->page.least, e->page.greatest},
+                                            e->width, to);
     for (uint32_t i = 0; i < n; i++)
         store_u32le(&to[i], (uint32_t)numbers[i]);
     return 0;
@@ -179,16 +186,12 @@ static void set_string(struct buf *bound, struct slice value)
 static int bound_strings(struct page_summary *page, const struct slice *strings, uint32_t count)
 {
     struct bytes_bounds bounds = {0};
-    uint64_t bytes = 0;
 
     if (count == 0)
         return 0;
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < count; i++)
         bytes_bounds_add(&bounds, strings[i].data,
                          bytes_head_of(strings[i].data, (uint32_t)strings[i].len));
-        bytes += strings[i].len;
-    }
-    page->string_bytes += bytes;
     if (!has_values(page) || slice_compare(bounds.lower, buf_slice(&page->first_string)) < 0)
         set_string(&page->first_string, bounds.lower);
     if (!has_values(page) || slice_compare(bounds.upper, buf_slice(&page->last_string)) > 0)
@@ -196,7 +199,7 @@ static int bound_strings(struct page_summary *page, const struct slice *strings,
     return page->first_string.err != 0 ? page->first_string.err : page->last_string.err;
 }
 
-/* `bytes` is at least the sum of their lengths. */
+/* `bytes` is the sum of their lengths. */
 static int append_strings(const struct slice *strings, uint32_t count, size_t bytes,
                           struct buf *out)
 {
@@ -217,12 +220,32 @@ static int append_strings(const struct slice *strings, uint32_t count, size_t by
     return 0;
 }
 
-static int code_strings(struct page_encoder *e, const struct slice *strings, uint32_t count)
+/* Removes the repetitions from strings whose codes are below `code_count`. Returns how many are left. */
+static uint32_t keep_distinct(struct slice *strings, const uint32_t *codes, uint32_t count,
+                              uint32_t code_count)
+{
+    bool is_kept[TILE_ROWS] = {false};
+    uint32_t kept = 0;
+
+    TG_CHECK(code_count <= TILE_ROWS);
+    for (uint32_t i = 0; i < count && kept < code_count; i++) {
+        strings[kept] = strings[i];
+        kept += !is_kept[codes[i]];
+        is_kept[codes[i]] = true;
+    }
+    return kept;
+}
+
+/* Overwrites `strings`. */
+static int add_coded_strings(struct page_encoder *e, struct slice *strings, uint32_t count)
 {
     uint32_t *codes = extend_u32(&e->values, count);
 
-    return codes != NULL ? page_dictionary_code_strings(&e->dictionary, strings, count, codes)
-                         : TG_NOMEM;
+    if (codes == NULL || page_dictionary_code_strings(&e->dictionary, strings, count, codes) != 0)
+        return TG_NOMEM;
+    if (e->dictionary.count < count)
+        count = keep_distinct(strings, codes, count, e->dictionary.count);
+    return bound_strings(&e->page, strings, count);
 }
 
 static int add_strings(struct page_encoder *e, const struct page_rows *rows, uint32_t count,
@@ -230,15 +253,18 @@ static int add_strings(struct page_encoder *e, const struct page_rows *rows, uin
 {
     struct slice strings[TILE_ROWS];
     struct buf copy = BUF_INIT;
-    const uint8_t *bytes = padded_bytes(rows, count, &copy);
+    const uint8_t *padded = padded_bytes(rows, count, &copy);
+    const uint32_t n = *found = padded != NULL ? gather_strings(rows, count, padded, strings) : 0;
+    size_t bytes = 0;
+    int err = padded != NULL ? 0 : TG_NOMEM;
 
-    *found = bytes != NULL ? gather_strings(rows, count, bytes, strings) : 0;
-    int err = bytes != NULL ? bound_strings(&e->page, strings, *found) : TG_NOMEM;
-
-    if (err == 0)
-        err = e->uses_dictionary
-                  ? code_strings(e, strings, *found)
-                  : append_strings(strings, *found, string_bytes(rows, count), &e->values);
+    for (uint32_t i = 0; i < n; i++)
+        bytes += strings[i].len;
+    e->page.string_bytes += bytes;
+    if (err == 0 && e->uses_dictionary)
+        err = add_coded_strings(e, strings, n);
+    else if (err == 0 && (err = append_strings(strings, n, bytes, &e->values)) == 0)
+        err = bound_strings(&e->page, strings, n);
     buf_close(&copy);
     return err;
 }

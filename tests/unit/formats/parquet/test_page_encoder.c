@@ -231,6 +231,34 @@ static void test_random_columns(void **state)
         check_column(&seed, random_column(&seed), i % 2 == 0);
 }
 
+/* The numbers lie around `centre`, and spread until the last are `span` apart. They wrap at the limits. */
+static struct column spreading_column(uint64_t *seed, uint32_t rows, uint64_t centre, uint64_t span)
+{
+    struct column c = {.width = 8, .stride = 8, .rows = rows, .data_len = (size_t)rows * 8};
+
+    c.data = tg_must_malloc(c.data_len);
+    c.offsets = tg_must_calloc(rows + 1, sizeof *c.offsets);
+    for (uint32_t row = 0; row < rows; row++) {
+        const uint64_t width = 1 + span * row / rows;
+
+        c.offsets[row] = (int32_t)row * 8;
+        store_u64le(c.data + c.offsets[row], centre - width / 2 + below(seed, width));
+    }
+    return c;
+}
+
+static void test_numbers_that_lie_close_together(void **state)
+{
+    static const uint64_t CENTRES[] = {0, 20000101, INT64_MAX - 5000, (uint64_t)INT64_MIN + 300};
+    uint64_t seed = 1;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof CENTRES / sizeof *CENTRES; i++)
+        for (uint64_t span = 1; span < 200000; span *= 2)
+            assert_true(check_column(
+                &seed, spreading_column(&seed, 1 + below(&seed, 30000), CENTRES[i], span), true));
+}
+
 /* The hash of the number for a row is row * step. */
 static struct column column_with_hashes(uint32_t rows, uint64_t step)
 {
@@ -263,6 +291,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_columns),
+        cmocka_unit_test(test_numbers_that_lie_close_together),
         cmocka_unit_test(test_dictionary_ends_when_it_is_large_or_slow),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
