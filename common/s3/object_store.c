@@ -273,21 +273,16 @@ static void cache_added(struct object_store *s, const char *name, struct slice b
 
 /* ---- Background uploads ----
  *
- * The copy of an object is charged to the budget, not to the caller's account, and its thread frees
- * it. A caller that lacks memory therefore waits for its uploads as for any other request. */
-
-static void free_copy(struct upload *u)
-{
-    free(u->bytes);
-    memory_budget_release(u->store->options.memory, u->len);
-}
+ * The bytes of an object are charged to the budget, not to the caller's account, and its thread frees
+ * them. A caller that lacks memory therefore waits for its uploads as for any other request. */
 
 static void *run_upload(void *data)
 {
     struct upload *u = data;
 
     u->err = object_store_add(u->store, u->name, slice_of(u->bytes, u->len), &u->msg);
-    free_copy(u);
+    free(u->bytes);
+    memory_budget_release(u->store->options.memory, u->len);
     return NULL;
 }
 
@@ -298,30 +293,31 @@ static void close_slot(struct upload *u)
     atomic_fetch_sub(&upload_stores, 1);
 }
 
-/* Returns false if the process cannot spare a connection, the memory or a thread. */
-static bool start_upload(struct object_store *s, struct upload *u, const char *name,
-                         struct slice bytes)
+/* Returns false if the process cannot spare a connection or the memory. */
+static bool prepare_upload(struct object_store *s, struct upload *u, size_t len)
 {
-    TG_CHECK(!u->is_started && strlen(name) <= NAME_BYTES_MAX);
     if (u->store == NULL && (atomic_fetch_add(&upload_stores, 1) >= PROCESS_UPLOADS_MAX ||
                              object_store_open(&s->options, &u->store, &u->msg) != 0))
         close_slot(u);
-    if (u->store == NULL || memory_budget_is_contended(s->options.memory) ||
-        !memory_budget_charge_leaving(s->options.memory, bytes.len, UPLOAD_SPARE_SIXTEENTHS))
-        return false;
+    return u->store != NULL && !memory_budget_is_contended(s->options.memory) &&
+           memory_budget_charge_leaving(s->options.memory, len, UPLOAD_SPARE_SIXTEENTHS);
+}
+
+/* Takes the bytes. If there is no thread to spare, it uploads them itself. */
+static int start_upload(struct upload *u, const char *name, struct buf *bytes,
+                        struct tg_errmsg *msg)
+{
+    TG_CHECK(!u->is_started && strlen(name) <= NAME_BYTES_MAX && bytes->len > 0);
+    uint8_t *taken = buf_take(bytes, &u->len), *exact = realloc(taken, u->len);
     struct memory_account *account = memory_account_enter(NULL);
 
     snprintf(u->name, sizeof u->name, "%s", name);
-    u->len = bytes.len;
-    u->bytes = malloc(bytes.len);
-    if (u->bytes != NULL) {
-        memcpy(u->bytes, bytes.data, bytes.len);
-        u->is_started = pthread_create(&u->thread, NULL, run_upload, u) == 0;
-    }
+    u->bytes = exact != NULL ? exact : taken;
+    u->is_started = pthread_create(&u->thread, NULL, run_upload, u) == 0;
     if (!u->is_started)
-        free_copy(u);
+        run_upload(u);
     memory_account_enter(account);
-    return u->is_started;
+    return u->is_started || u->err == 0 ? 0 : tg_fail_with(msg, u->err, &u->msg);
 }
 
 /* Waits for the upload of `name`, or for all if that is NULL. Returns the store's first failure. */
@@ -340,16 +336,18 @@ static int wait_uploaded(struct object_store *s, const char *name, struct tg_err
     return s->failed != NULL ? s->failed->err : 0;
 }
 
-int object_store_start_add(struct object_store *s, const char *name, struct slice bytes,
+int object_store_start_add(struct object_store *s, const char *name, struct buf *bytes,
                            struct tg_errmsg *msg)
 {
     struct upload *u = &s->uploads[s->added++ % UPLOADS_MAX];
-    const bool is_worthwhile = bytes.len >= (s->added > FEW_OBJECTS ? 1 : SMALL_OBJECT_BYTES);
+    const bool is_worthwhile = bytes->len >= (s->added > FEW_OBJECTS ? 1 : SMALL_OBJECT_BYTES);
     const int err = wait_uploaded(s, u->name, msg);
 
-    if (err != 0 || (is_worthwhile && start_upload(s, u, name, bytes)))
+    if (err != 0)
         return err;
-    return object_store_add(s, name, bytes, msg);
+    return is_worthwhile && prepare_upload(s, u, bytes->len)
+               ? start_upload(u, name, bytes, msg)
+               : object_store_add(s, name, buf_slice(bytes), msg);
 }
 
 int object_store_flush(struct object_store *s, struct tg_errmsg *msg)

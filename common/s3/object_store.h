@@ -46,10 +46,10 @@ int object_store_get(struct object_store *store, const char *name, size_t max, s
 /* Writes an object whose name was never used. A crash may leave a part of it. */
 int object_store_add(struct object_store *store, const char *name, struct slice bytes,
                      struct tg_errmsg *msg);
-/* Like object_store_add, but may upload a copy of the bytes in the background, if half of the
+/* Like object_store_add, but may take the bytes and upload them in the background, if half of the
  * memory stays free. Every later call that could observe the object or publish its name waits for
  * the upload. After a failed upload, those calls return its error, except object_store_delete. */
-int object_store_start_add(struct object_store *store, const char *name, struct slice bytes,
+int object_store_start_add(struct object_store *store, const char *name, struct buf *bytes,
                            struct tg_errmsg *msg);
 /* Waits for all background uploads. If it returns 0, their objects are durable. */
 int object_store_flush(struct object_store *store, struct tg_errmsg *msg);

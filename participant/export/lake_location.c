@@ -345,7 +345,7 @@ struct iceberg_object lake_location_name(const struct lake_location *l)
 }
 
 int lake_location_add(struct lake_location *l, struct iceberg_object object, enum iceberg_kind kind,
-                      const struct buf *bytes, struct tg_errmsg *msg)
+                      struct buf *bytes, struct tg_errmsg *msg)
 {
     char name[ICEBERG_NAME_BYTES];
 
@@ -355,7 +355,7 @@ int lake_location_add(struct lake_location *l, struct iceberg_object object, enu
     iceberg_object_name(object, kind, name);
     if (bytes->err != 0 || append_name(&l->uncommitted, name) != 0)
         return no_memory(msg);
-    return object_store_start_add(l->store, name, buf_slice(bytes), msg);
+    return object_store_start_add(l->store, name, bytes, msg);
 }
 
 int lake_location_add_private(struct lake_location *l, struct iceberg_object object,
@@ -417,13 +417,22 @@ int lake_location_restore_metadata(struct lake_location *l, struct tg_errmsg *ms
     return err == TG_CONFLICT ? 0 : err;
 }
 
+static int add_copy(struct lake_location *l, enum iceberg_kind kind, const struct buf *state,
+                    struct tg_errmsg *msg)
+{
+    struct buf copy = {.err = state->err};
+
+    buf_append(&copy, state->data, state->len);
+    const int err = lake_location_add(l, l->state.self, kind, &copy, msg);
+    buf_close(&copy);
+    return err;
+}
+
 static int add_state(struct lake_location *l, const struct buf *bytes, struct tg_errmsg *msg)
 {
-    int err = lake_location_add(l, l->state.self, ICEBERG_HIDDEN_STATE, bytes, msg);
+    const int err = add_copy(l, ICEBERG_HIDDEN_STATE, bytes, msg);
 
-    if (err == 0 && l->copies_state)
-        err = lake_location_add(l, l->state.self, ICEBERG_STATE, bytes, msg);
-    return err;
+    return err == 0 && l->copies_state ? add_copy(l, ICEBERG_STATE, bytes, msg) : err;
 }
 
 /* Fails if a folder no longer has the previous commit. It may have been unmounted during the round,

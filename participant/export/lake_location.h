@@ -81,9 +81,9 @@ void lake_location_retire_manifest(struct lake_location *location,
 /* A new identity for a file of the next commit. */
 struct iceberg_object lake_location_name(const struct lake_location *location);
 /* Writes a file of the next commit. Fails with TG_NOMEM if `bytes` has an error. The upload may
- * continue in the background; the commit and a checkpoint wait for it, and fail if it does. */
+ * take the bytes and continue in the background; the commit and a checkpoint wait for it, and fail if it does. */
 int lake_location_add(struct lake_location *location, struct iceberg_object object,
-                      enum iceberg_kind kind, const struct buf *bytes, struct tg_errmsg *msg);
+                      enum iceberg_kind kind, struct buf *bytes, struct tg_errmsg *msg);
 /* The same for a file that only Tidegate reads, after appending a checksum to `bytes`. A checkpoint replaces
  * the previous one, and closing the location then deletes none of the files that were written before it. */
 int lake_location_add_private(struct lake_location *location, struct iceberg_object object,

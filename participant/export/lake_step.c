@@ -436,12 +436,15 @@ static int write_manifest(const struct lake_work *w, struct iceberg_partition *p
 
     p->manifest = name;
     p->manifest_snapshot = step->snapshot.id;
-    if (iceberg_write_manifest(&step->location->state, step->contents,
-                               &(struct iceberg_manifest){p, content, is_removed}, &bytes) > 0)
+    const bool has_entries =
+        iceberg_write_manifest(&step->location->state, step->contents,
+                               &(struct iceberg_manifest){p, content, is_removed}, &bytes) > 0;
+
+    *(has_rows ? &p->manifest_bytes : &p->delete_manifest_bytes) = bytes.len;
+    if (has_entries)
         err = lake_location_add(step->location, name,
                                 has_rows ? ICEBERG_MANIFEST : ICEBERG_DELETE_MANIFEST, &bytes,
                                 step->msg);
-    *(has_rows ? &p->manifest_bytes : &p->delete_manifest_bytes) = bytes.len;
     buf_close(&bytes);
     return err;
 }
