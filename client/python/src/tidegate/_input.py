@@ -7,7 +7,6 @@ and would commit as if it were everything. So a body always starts at the first 
 
 import contextlib
 import datetime
-import io
 import itertools
 import os
 import sys
@@ -208,7 +207,7 @@ class Input:
     def _encode(self, batches: Iterator[pa.RecordBatch]) -> Iterator[bytes]:
         """Yields an IPC stream for each run of batches with one schema. After an exception, the
         end marker is never sent, so the server cannot take the rows so far for the whole load."""
-        sink = io.BytesIO()
+        sink = _Sink()
         pieces = itertools.chain.from_iterable(map(slices, map(self.before_sending, batches)))
         for schema, run in itertools.groupby(pieces, lambda batch: batch.schema):
             self.field_names.add(tuple(schema.names))
@@ -216,15 +215,44 @@ class Input:
             for batch in run:
                 writer.write_batch(batch)
                 self.rows += len(batch)
-                if sink.tell() >= CHUNK_BYTES:
-                    yield sink.getvalue()
-                    sink.seek(0)
-                    sink.truncate()
+                if sink.size >= CHUNK_BYTES:
+                    yield sink.take()
+                else:
+                    sink.detach()
             writer.close()
         if self.rows < self._rows_min:
             raise _not_rebuilt(f"{self.rows} rows, but at least {self._rows_min} before")
         self.is_exhausted = True
-        yield sink.getvalue()
+        yield sink.take()
+
+
+class _Sink:
+    """A file for Arrow's writer that copies the bytes once. A BytesIO also does so as it grows."""
+
+    closed = False
+
+    def __init__(self) -> None:
+        self._copies: list[bytes] = []
+        self._copied_bytes = 0
+        self._borrowed: list[Any] = []  # may be the buffers of the user's batch
+        self.write = self._borrowed.append
+
+    @property
+    def size(self) -> int:
+        return self._copied_bytes + sum(map(len, self._borrowed))
+
+    def detach(self) -> None:
+        """Copies what has been written, because a generator may fill the same buffers again."""
+        self._copies.append(b"".join(self._borrowed))
+        self._copied_bytes += len(self._copies[-1])
+        self._borrowed.clear()
+
+    def take(self) -> bytes:
+        """Returns what has been written, and forgets it."""
+        written = b"".join(self._copies + self._borrowed)
+        self._copies, self._copied_bytes = [], 0
+        self._borrowed.clear()
+        return written
 
 
 def _skip_empty_frames(first: pa.RecordBatch | None, rest: Batches) -> pa.RecordBatch | None:
