@@ -64,6 +64,12 @@ static int fail_corrupt(struct tg_errmsg *msg, const char *reason)
     return tg_fail(msg, TG_CORRUPT, DORIS_INTERNAL "decompression failed: %s", reason);
 }
 
+static int fail_truncated(struct tg_errmsg *msg)
+{
+    return fail_corrupt(msg,
+                        "the body is truncated; wait until the file is complete, or copy it again");
+}
+
 static int charge(struct decompressor *d, uint64_t bytes, struct tg_errmsg *msg)
 {
     return bytes <= d->library.bytes || memory_charge_set(&d->library, bytes)
@@ -107,7 +113,7 @@ static int inflate_more(struct decompressor *d, uint8_t *out, size_t cap, size_t
             d->complete = d->kind == LOAD_DEFLATE;
             inflateReset(&d->z);
         } else if (rc == Z_BUF_ERROR) { /* no progress without more input */
-            return fail_corrupt(msg, "the body is truncated");
+            return fail_truncated(msg);
         } else if (rc != Z_OK) {
             return fail_corrupt(msg, d->z.msg != NULL ? d->z.msg : "bad data");
         }
@@ -176,7 +182,7 @@ static int zstd_more(struct decompressor *d, uint8_t *out, size_t cap, size_t *n
         if ((err = zstd_fill(d, 1, msg)) != 0)
             return err;
         if (d->pending.pos == d->pending.size)
-            return fail_corrupt(msg, "the body is truncated");
+            return fail_truncated(msg);
     }
     *n = to.pos;
     return 0;
@@ -198,8 +204,7 @@ static int lzop_more(struct decompressor *d, uint8_t *out, size_t cap, size_t *n
         if (err == 0)
             buf_consume(&d->packed, len);
         else if (d->inner_ended)
-            return d->lzop.in_file || d->packed.len > 0 ? fail_corrupt(msg, "the body is truncated")
-                                                        : 0;
+            return d->lzop.in_file || d->packed.len > 0 ? fail_truncated(msg) : 0;
         else if ((err = refill(d, &len, msg)) != 0)
             return err;
         else
