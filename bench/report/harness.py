@@ -44,14 +44,14 @@ def timed(action, *arguments, **options):
     return time.perf_counter() - began
 
 
-def wait_until(what, condition, seconds=START_WAIT_S):
+def wait_until(what, condition, seconds=START_WAIT_S, pause=0.1):
     """Returns the first true result. A refused connection or failed command counts as false."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         with contextlib.suppress(OSError, subprocess.CalledProcessError):
             if result := condition():
                 return result
-        time.sleep(0.1)
+        time.sleep(pause)
     raise TimeoutError(f"timed out waiting for {what}")
 
 

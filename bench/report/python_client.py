@@ -12,6 +12,7 @@ from harness import BIN, expect, timed, wait_until
 
 EXPORT_INTERVAL_S = 1
 EXPORT_WAIT_S = 600
+EXPORT_POLL_S = 0.02  # half of it is in each time, on average
 
 
 def current_snapshot(folder):
@@ -58,7 +59,12 @@ class PythonClient:
 
         def load_and_export(frame):
             version = self.client.load("bench.frames", frame).version
-            wait_until("the export", lambda: current_snapshot(folder) == version, EXPORT_WAIT_S)
+            wait_until(
+                "the export",
+                lambda: current_snapshot(folder) == version,
+                EXPORT_WAIT_S,
+                EXPORT_POLL_S,
+            )
 
         for frames in steps:
             yield sum(timed(load_and_export, frame) for frame in frames), read_iceberg(folder)
