@@ -80,6 +80,11 @@ static const struct {
              /* A known name with another compression. */
              {"a.csv=A", "a.csv.gz=B", "add folder", VERDICT_REFUSE_REPACKED, "a.csv"},
              {"a.csv.zst=Ar", "a.csv=B", "", VERDICT_REFUSE_REPACKED, "a.csv.zst"},
+             {"a.csv.gz=A", "a.csv.zst=B", "", VERDICT_REFUSE_REPACKED, "a.csv.gz"},
+             {"a.csv=A", "a.csv.GZ=B", "", VERDICT_REFUSE_REPACKED, "a.csv"},
+             {"a.csv=A a.csv.gz=Bi", "a.csv=C", "add", VERDICT_LOAD, NULL},
+             {"a.csv=A a.csv.gz=Bi a.csv=C", "a.csv.gz=D", "add", VERDICT_REFUSE_REPACKED, "a.csv"},
+             {"a.csv=A a.csv.gz=B", "a.csv.gz=C", "add", VERDICT_LOAD, NULL},
              {"a.csv=A", "a.csv.gz=B", "force folder", VERDICT_LOAD, NULL},
              {"a.csv=A", "a.csv.gz=A", "", VERDICT_SKIP_COPY, "a.csv"},
              {"a.csv=A a.csv.gz=Bi", "a.csv.gz=B", "folder", VERDICT_SKIP_KNOWN, "a.csv.gz"},
