@@ -308,8 +308,8 @@ static int start_upload(struct upload *u, const char *name, struct buf *bytes,
                         struct tg_errmsg *msg)
 {
     TG_CHECK(!u->is_started && strlen(name) <= NAME_BYTES_MAX && bytes->len > 0);
-    uint8_t *taken = buf_take(bytes, &u->len), *exact = realloc(taken, u->len);
     struct memory_account *account = memory_account_enter(NULL);
+    uint8_t *taken = buf_take(bytes, &u->len), *exact = realloc(taken, u->len);
 
     snprintf(u->name, sizeof u->name, "%s", name);
     u->bytes = exact != NULL ? exact : taken;

@@ -53,7 +53,7 @@ int lake_encoder_write(struct lake_encoder *encoder, struct slice input, struct 
 void lake_encoder_end(struct lake_encoder *encoder);
 /* Whether the encoder is still at work in the background. */
 bool lake_encoder_is_running(struct lake_encoder *encoder);
-/* Ends the input and waits for the file, which stays the encoder's. Call it only once. */
+/* Ends the input and waits for the file, whose buffer stays the encoder's. Call it only once. */
 int lake_encoder_finish(struct lake_encoder *encoder, struct buf **file, struct tg_errmsg *msg);
 
 #endif

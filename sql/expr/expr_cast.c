@@ -40,7 +40,7 @@ static void print_batch(struct expr *e, uint32_t rows)
     }
 }
 
-/* A constant must have the same value in the programs that prune partitions and blocks, which are not strict.
+/* A constant must have the same value in the programs that prune partitions and blocks, not all of them strict.
  * So a strict program does not lose a constant date that needs a guess, but fails. */
 static void refuse_guess(struct expr *e)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One node encodes a float and another decodes it, perhaps on another architecture, so both must compute
- * the same bits. Decoding therefore uses only a conversion and a division, whose results IEEE 754 defines
- * exactly, and which a compiler cannot fuse. No result is subnormal. The encoder decodes each integer and
- * compares the bits, so its own arithmetic need not be exact. */
+ * the same bits. Decoding therefore rounds only in a conversion and a division, whose results IEEE 754 defines
+ * exactly. No result is subnormal. The encoder repeats that division for each integer and compares the bits, so
+ * its other arithmetic need not be exact. */
 #include "participant/storage/block/block_scale.h"
 
 #include <fenv.h>

@@ -227,7 +227,7 @@ class Input:
 
 
 class _Sink:
-    """A file for Arrow's writer that copies the bytes once. A BytesIO also does so as it grows."""
+    """A file for Arrow's writer. It joins the pieces at the end, since growing would copy them."""
 
     closed = False
 

@@ -85,8 +85,8 @@ static void test_closing_deletes_only_files_after_the_checkpoint(void **state)
     struct buf bytes = BUF_INIT;
 
     (void)state;
-    buf_append_str(&bytes, "contents");
     for (int i = 0; i < FILES; i++) {
+        buf_append_str(&bytes, "contents"); /* the last upload may have taken them */
         if (i == CHECKPOINTED)
             assert_int_equal(lake_location_add_private(&l, (struct iceberg_object){.number = 1},
                                                        ICEBERG_CHECKPOINT, &bytes, NULL),
