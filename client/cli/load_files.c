@@ -15,6 +15,7 @@
 #include "client/cli/load_send.h"
 #include "client/cli/load_table.h"
 #include "client/cli/load_txn.h"
+#include "client/import/input_contents.h"
 #include "common/base/check.h"
 #include "common/base/random.h"
 #include "formats/text/input_error.h"
@@ -116,9 +117,13 @@ int load_files_open(struct file_load *job, const char *const *paths, size_t coun
         return 0;
     job->uploads = tg_must_calloc(count, sizeof *job->uploads);
     int err = check_distinct(paths, count, msg);
-    for (; err == 0 && job->count < count; job->count++)
-        if ((err = input_file_open(&job->uploads[job->count].file, paths[job->count], msg)) != 0)
+    for (; err == 0 && job->count < count; job->count++) {
+        struct input_file *file = &job->uploads[job->count].file;
+
+        if ((err = input_file_open(file, paths[job->count], msg)) != 0 ||
+            (err = input_contents_identify(file, msg)) != 0)
             tg_wrap(msg, err, "could not load \"%s\"", paths[job->count]);
+    }
     return err;
 }
 

@@ -35,7 +35,7 @@ static struct file_rules rules_of(const struct file_load *job)
 /* The same bytes are another delivery if they are keys to delete, so that such a load is not skipped. */
 static struct digest listed_digest(const struct file_load *job, const struct input_file *file)
 {
-    struct digest digest = file->digest;
+    struct digest digest = file->contents;
 
     digest.bytes[0] ^= job->options->deletes;
     return digest;
@@ -272,8 +272,8 @@ static int report(struct file_load *job, const struct input_file *file,
     return err;
 }
 
-/* Where the order matters, the next run could not tell such a copy from contents that have returned. Its
- * entry goes with the upload before it, if there is one, which may have the original. */
+/* Where the order matters, the next run could not tell such a copy from contents that have returned. A
+ * compressed one would be decompressed by each run. Its entry goes with the upload before it, if there is one, which may have the original. */
 static int note_copy(struct file_load *job, const struct input_file *file, struct upload *before)
 {
     const struct loaded_file entry = entry_of(job, file, FILE_COPY);
@@ -298,8 +298,9 @@ static int judge(struct file_load *job, struct upload *upload, struct upload *be
     *is_wanted = file_verdict_loads(verdict.kind);
     if (!*is_wanted) {
         const int err = report(job, &upload->file, &verdict);
+        const bool is_compressed = !digest_equal(&upload->file.contents, &upload->file.digest);
 
-        if (verdict.kind == VERDICT_SKIP_COPY && load_known_is_ordered(job))
+        if (verdict.kind == VERDICT_SKIP_COPY && (is_compressed || load_known_is_ordered(job)))
             return note_copy(job, &upload->file, before);
         return err;
     }

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "client/import/file_name.h"
-#include "common/base/ascii.h"
 #include "common/base/terminal.h"
 #include "common/base/utf8.h"
 
@@ -65,36 +64,6 @@ static const struct known_file *find_twin(const struct known_files *list,
         entry = known_files_find(list, KNOWN_BY_DIGEST, file, entry);
     while (entry != NULL && (entry->state == FILE_COPY || entry->state == FILE_EMPTY));
     return entry;
-}
-
-/* The newest entry of the file's directory whose name differs only by the extension of a compression. Digests
- * are of the stored bytes, so they cannot tell whether it has the same rows. */
-static const struct known_file *find_other_packing(const struct known_files *list,
-                                                   const struct loaded_file *file)
-{
-    static const char *const EXTENSIONS[] = {"",      ".gz",  ".bz2",     ".lz4", ".zst",
-                                             ".zstd", ".lzo", ".deflate", ".zip"};
-    const size_t count = sizeof EXTENSIONS / sizeof *EXTENSIONS;
-    const char *last = strrchr(file->name, '.');
-    struct loaded_file other = {.directory = file->directory};
-    const struct known_file *newest = NULL;
-    size_t stem = strlen(file->name);
-
-    for (size_t i = 0; last != NULL && i < count; i++)
-        if (ascii_equal_nocase(slice_str(last), EXTENSIONS[i]))
-            stem = (size_t)(last - file->name);
-    for (size_t i = 0; i < count; i++) {
-        const int len =
-            snprintf(other.name, sizeof other.name, "%.*s%s", (int)stem, file->name, EXTENSIONS[i]);
-        const struct known_file *entry =
-            (size_t)len < sizeof other.name && strcmp(other.name, file->name) != 0
-                ? known_files_find(list, KNOWN_BY_PATH, &other, NULL)
-                : NULL;
-
-        if (entry != NULL && entry->state != FILE_EMPTY && (newest == NULL || entry > newest))
-            newest = entry;
-    }
-    return newest;
 }
 
 static const struct known_file *find_successor(const struct known_files *list,
@@ -232,23 +201,6 @@ static struct file_verdict judge_contents(const struct known_files *list,
                            : judge_known(twin, VERDICT_SKIP_COPY, rules);
 }
 
-/* Likewise, but the file may be a known one with another compression. After a `delivery` under its own name, that
- * can only be one that was loaded since. */
-static struct file_verdict judge_addition(const struct known_files *list,
-                                          const struct loaded_file *file,
-                                          const struct file_rules *rules,
-                                          const struct known_file *delivery)
-{
-    const struct file_verdict found = judge_contents(list, file, rules);
-    const struct known_file *packing =
-        found.kind == VERDICT_LOAD ? find_other_packing(list, file) : NULL;
-
-    if (packing == NULL ||
-        (delivery != NULL && (packing < delivery || packing->state != FILE_LOADED)))
-        return found;
-    return verdict(VERDICT_REFUSE_REPACKED, packing);
-}
-
 /* Whether the file's name has had other contents since `same`, so that the file has returned to earlier
  * ones. A file of another directory counts only if this one has moved, and the order of rows matters. */
 static bool is_superseded(const struct known_file *same, const struct known_file *delivery,
@@ -272,7 +224,7 @@ static struct file_verdict judge(const struct known_files *list, const struct lo
     if (same != NULL && !is_superseded(same, delivery, file, rules))
         return judge_known(same, VERDICT_SKIP_KNOWN, rules);
     if (delivery == NULL)
-        return judge_addition(list, file, rules, NULL);
+        return judge_contents(list, file, rules);
     if (rules->overwrites)
         return judge_order(list, file, rules, verdict(VERDICT_LOAD, NULL));
     if (rules->on_change == FILE_CHANGE_REPLACE)
@@ -282,7 +234,7 @@ static struct file_verdict judge(const struct known_files *list, const struct lo
         return verdict(VERDICT_REFUSE_RETURNED, delivery);
     if (rules->on_change != FILE_CHANGE_ADD)
         return judge_order(list, file, rules, verdict(VERDICT_REFUSE_CHANGED, delivery));
-    return judge_addition(list, file, rules, delivery);
+    return judge_contents(list, file, rules);
 }
 
 /* For a file that `skip` would skip. A job may load one file in parts, each with another condition, so the
@@ -374,9 +326,6 @@ void file_verdict_explain(const struct file_verdict *verdict, const char *name,
              "that load, add --changed replace; to keep it, name the file with these flags and "
              "--assume-loaded; to add "
              "other rows of the file, name it with --force"},
-        [VERDICT_REFUSE_REPACKED] = {"it may differ only in its compression from",
-                                     "; if so, move it away or name it with --assume-loaded; if "
-                                     "it has other rows, add --force"},
         [VERDICT_REFUSE_REMOVED] = {"it was loaded as",
                                     ", but a truncation, an overwrite or a DELETE may have removed "
                                     "its rows; add --force only if the table lacks them"}};

@@ -31,7 +31,6 @@ enum file_verdict_kind {
     VERDICT_REFUSE_CHANGED_OLDER, /* likewise, and its name has had other contents */
     VERDICT_REFUSE_UNORDERED,     /* it may be older than `other` */
     VERDICT_REFUSE_SELECTED,      /* `other` had its contents, but chose other rows or columns */
-    VERDICT_REFUSE_REPACKED,      /* `other` has its name, apart from an extension such as .gz */
     VERDICT_REFUSE_REMOVED        /* `other` had its contents, and its rows may be gone */
 };
 

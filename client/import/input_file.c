@@ -49,6 +49,10 @@ static int read_through(struct input_file *file, int fd, struct digest_stream *d
             return spool_error(msg);
     }
     while ((len = read(fd, chunk, sizeof chunk)) > 0) {
+        const size_t starting = MIN((size_t)len, sizeof file->start - file->start_len);
+
+        memcpy(file->start + file->start_len, chunk, starting);
+        file->start_len += starting;
         digest_stream_add(digest, chunk, (size_t)len);
         file->size += (uint64_t)len;
         for (ssize_t done = 0, n; file->spool >= 0 && done < len; done += n)

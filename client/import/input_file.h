@@ -6,11 +6,16 @@
 #include "common/base/checksum.h"
 #include "formats/text/load_source.h"
 
+enum { INPUT_START_BYTES = 16 /* as body_signature.h needs them */ };
+
 struct input_file {
     const char *path; /* borrowed; "-" is standard input */
     int spool;        /* a temporary copy of a pipe, or -1 */
     uint64_t size;
     struct digest digest;
+    struct digest contents; /* the same without a compression; see input_contents.h */
+    uint8_t start[INPUT_START_BYTES];
+    size_t start_len;
     struct buf converted; /* unless empty, passes read this instead; see small_parquet.h */
 };
 

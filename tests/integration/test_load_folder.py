@@ -2,6 +2,7 @@
 """`tidegate load DB.TABLE FOLDER`, and the list of files that it relies on (docs/guide/loading.md)."""
 
 import ast
+import bz2
 import contextlib
 import gzip
 import itertools
@@ -10,6 +11,7 @@ import re
 import struct
 import subprocess
 import time
+import zipfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -204,6 +206,30 @@ def test_copy_is_skipped_unless_another_file_came_between_in_a_table_with_a_key(
     assert "3 known, 0 waiting, 1 rejected: d4.csv" in keyed.load(status=1)
     for summary in "1 loaded, 3 known", "0 loaded, 4 known":
         assert summary in keyed.load("--force") and keyed.rows() == [(1, 1)]
+
+
+@pytest.mark.parametrize("model", [DUPLICATE, UNIQUE])
+def test_compression_does_not_make_a_file_new(c, model):
+    inbox, text = Inbox(c, model), csv((1, 1), (2, 2)).encode()
+    inbox.put("a.csv.gz", gzip.compress(text, 1))
+    assert "1 loaded" in inbox.load("--changed=add")
+    inbox.put("a.csv.gz", gzip.compress(text, 9))
+    inbox.put("A.CSV.BZ2", bz2.compress(text))
+    with zipfile.ZipFile(inbox.path / "b.zip", "w", zipfile.ZIP_DEFLATED) as archive:
+        archive.writestr("a.csv", text)
+    inbox.put("b.zip", (inbox.path / "b.zip").read_bytes())
+    assert inbox.load().count('the same contents as "a.csv.gz"') == 2
+    assert "notice" not in inbox.load()
+    assert inbox.files() == [("a.csv.gz", "loaded"), ("A.CSV.BZ2", "copy"), ("b.zip", "copy")]
+
+    inbox.put("c.csv", text)
+    assert "0 loaded, 4 known" in inbox.load()
+    other = gzip.compress(csv((3, 3)).encode())
+    inbox.put("c.csv.gz", other[:-4])
+    assert "wait until the file is complete" in inbox.load(status=1)
+    inbox.put("c.csv.gz", other)
+    assert "1 loaded, 4 known" in inbox.load()
+    assert inbox.rows() == [(1, 1), (2, 2), (3, 3)]
 
 
 @pytest.mark.parametrize("model, flags", [(UNIQUE, []), (DUPLICATE, ["--overwrite"])])
